@@ -80,9 +80,16 @@ def check_installation(node: Machine) -> None:
 
 
 def check_certificates(node: Machine) -> None:
-    for options, words in (("", "CA:FALSE"), (f"{NOT_A_CA} -sha1", "SHA-256")):
-        node.run(f"{SELF_SIGN} {options}")
-        assert_refused(node, CHECK, words)
+    node.run(SELF_SIGN)
+    assert_refused(node, CHECK, "CA:FALSE")
+    node.run("openssl req -x509 -newkey rsa:1024 -nodes -subj /CN=weak -keyout weak.key -out weak.pem")
+    for options in (
+        "-sha1",
+        "-CA weak.pem -CAkey weak.key",
+        "-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:max",
+    ):
+        node.run(f"{SELF_SIGN} {NOT_A_CA} {options}")
+        assert_refused(node, CHECK, "its signature is of an unsupported kind")
     configure(node)
 
     node.run("groupadd keys; chown root:keys /etc/cartwheel/node.key; chmod 640 /etc/cartwheel/node.key")

@@ -71,6 +71,11 @@ fn the_check_fails_for_what_would_stop_the_node() {
         fs::write(&path, content).expect("written");
     }
 
+    let marker = node.data().join("secured");
+    fs::write(&marker, "").expect("written");
+    assert!(check(node, 2).contains("clients need TLS"));
+    fs::remove_file(marker).expect("removed");
+
     let _other_program = TcpListener::bind(node.peer).expect("bound");
     assert!(check(node, 2).contains("cannot listen"));
     node.lose_disk();

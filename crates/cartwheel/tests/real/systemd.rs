@@ -8,14 +8,14 @@ use rustix::process::Signal;
 
 use crate::cluster::{Node, cartwheel, free_address};
 
-/// Returns the next message that has the line `wanted`.
+/// Returns the next message that contains `wanted`.
 fn receive(socket: &UnixDatagram, wanted: &str) -> String {
     let mut buffer = [0; 4_096];
     // The node sends one each second.
     for _ in 0..120 {
         let length = socket.recv(&mut buffer).expect("a message");
         let message = String::from_utf8_lossy(&buffer[..length]);
-        if message.lines().any(|line| line == wanted) {
+        if message.contains(wanted) {
             return message.into_owned();
         }
     }
@@ -62,12 +62,14 @@ fn a_node_is_ready_without_its_peers_and_feeds_the_watchdog() {
 
     receive(&socket, "READY=1");
     assert_eq!(node.get("/ready").expect("answered").status, 503);
-    assert!(receive(&socket, "STATUS=failing checks: not_serving").contains("WATCHDOG=1"));
+    // Other checks may fail too, such as that of this machine's free space.
+    let message = receive(&socket, "not_serving");
+    assert!(
+        message.contains("STATUS=failing checks: ") && message.contains("WATCHDOG=1"),
+        "{message}"
+    );
 
     node.configure_also("r = 'one'", "");
     node.signal(Signal::HUP);
-    receive(
-        &socket,
-        "STATUS=failing checks: not_serving; needs a restart for r",
-    );
+    receive(&socket, "; needs a restart for r\n");
 }

@@ -4,6 +4,11 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
+const MARKED_AS_CA: &str = "it is marked as a CA, which `openssl req -x509` does unless it gets `-addext \
+    basicConstraints=critical,CA:FALSE`; add that, or create one with `cartwheel cert`";
+pub(super) const UNSUPPORTED_SIGNATURE: &str = "its signature is of an unsupported kind; sign it with SHA-256 and a key \
+    of P-256, P-384 or RSA with at least 2,048 bits, or create one with `cartwheel cert`";
+
 /// Describes in one line why a connection ended. With TLS, this error is the caller's only sign that it was
 /// rejected.
 pub(crate) fn describe_io_error(error: &io::Error) -> String {
@@ -91,14 +96,18 @@ pub(super) fn describe_refusal(error: &Error, name: &str) -> String {
 }
 
 pub(super) fn describe_defect(error: &CertificateError) -> String {
-    if let CertificateError::Other(other) = error
-        && other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity)
-    {
-        return "it is marked as a CA, which `openssl req -x509` does unless it gets `-addext \
-                basicConstraints=critical,CA:FALSE`; add that, or create one with `cartwheel cert`"
-            .to_owned();
+    match error {
+        CertificateError::Other(other)
+            if other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) =>
+        {
+            MARKED_AS_CA.to_owned()
+        }
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            UNSUPPORTED_SIGNATURE.to_owned()
+        }
+        other => other.to_string(),
     }
-    error.to_string()
 }
 
 fn describe_alert(alert: AlertDescription) -> String {

@@ -11,7 +11,7 @@ use rustls::server::VerifierBuilderError;
 use x509_parser::error::X509Error;
 use x509_parser::x509::X509Version;
 
-use super::error_text::{describe_defect, describe_refusal};
+use super::error_text::{UNSUPPORTED_SIGNATURE, describe_defect, describe_refusal};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
@@ -65,10 +65,7 @@ pub enum TlsFileError {
         describe_defect(.0)
     )]
     RejectedByClients(rustls::CertificateError),
-    #[error(
-        "it is signed with an algorithm that clients reject, such as SHA-1; sign it with SHA-256, or create one \
-         with `cartwheel cert node`"
-    )]
+    #[error("`cartwheel` commands and other clients would reject it: {UNSUPPORTED_SIGNATURE}")]
     UnsupportedSignature,
     #[error(
         "unlike the previous one, it is not a server certificate from an authority in `client_ca`, so \

@@ -3,18 +3,22 @@
 //! The node cannot know which names and authorities its clients expect, but the previous certificate had them.
 
 use std::net::IpAddr;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
-use x509_parser::asn1_rs::Oid;
+use x509_parser::asn1_rs::{Any, Oid};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 use super::files::{TlsFileError, authorities, chain, provider};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
+
+/// Longer than a signature of P-384 and shorter than one of RSA-2048, so the issuer has P-521 or a weak RSA key.
+const UNSUPPORTED_SIGNATURE_BYTES: Range<usize> = 105..256;
 
 /// The certificate that the node presents to clients.
 pub(super) struct ServerCertificate {
@@ -111,11 +115,17 @@ impl ServerCertificate {
         let Ok((_, parsed)) = X509Certificate::from_der(&self.own) else {
             return false;
         };
+        let used = &parsed.signature_algorithm;
+        let is_used = |id: &[u8]| {
+            Oid::from_der(id).is_ok_and(|(rest, oid)| {
+                let parameters = Any::from_der(rest).ok().map(|(_, parameters)| parameters.data);
+                oid == used.algorithm && parameters == used.parameters.as_ref().map(|own| own.data)
+            })
+        };
+
         let mut supported = provider().signature_verification_algorithms.all.iter();
-        supported.any(|algorithm| {
-            Oid::from_der(&algorithm.signature_alg_id())
-                .is_ok_and(|(_, oid)| oid == parsed.signature_algorithm.algorithm)
-        })
+        supported.any(|algorithm| is_used(&algorithm.signature_alg_id()))
+            && !UNSUPPORTED_SIGNATURE_BYTES.contains(&parsed.signature_value.data.len())
     }
 
     fn covers(&self, name: &str) -> bool {
