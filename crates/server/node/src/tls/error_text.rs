@@ -4,6 +4,11 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
+const MARKED_AS_CA: &str = "it is marked as a CA, which `openssl req -x509` does unless it gets `-addext \
+    basicConstraints=critical,CA:FALSE`; add that, or create one with `cartwheel cert`";
+pub(super) const UNSUPPORTED_SIGNATURE: &str = "its signature is of an unsupported kind; sign it with SHA-256 and a key \
+    of P-256, P-384 or RSA with at least 2,048 bits, or create one with `cartwheel cert`";
+
 /// Describes in one line why a connection ended. With TLS, this error is the caller's only sign that it was
 /// rejected.
 pub(crate) fn describe_io_error(error: &io::Error) -> String {
@@ -62,7 +67,10 @@ fn describe_tls_error(error: &Error) -> String {
         Error::InvalidCertificate(
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
         ) => "the other side's certificate is not valid yet; check the clocks".to_owned(),
-        Error::InvalidCertificate(why) => format!("the other side's certificate is not accepted: {why}"),
+        Error::InvalidCertificate(why) => format!(
+            "the other side's certificate is not accepted: {}",
+            describe_defect(why)
+        ),
         Error::AlertReceived(alert) => format!("the other side aborted: {}", describe_alert(*alert)),
         other => other.to_string(),
     }
@@ -83,7 +91,22 @@ pub(super) fn describe_refusal(error: &Error, name: &str) -> String {
         Reason::NotValidForName | Reason::NotValidForNameContext { .. } => {
             format!("{name:?}, the name of this node, is not among its DNS names")
         }
-        _ => error.to_string(),
+        other => describe_defect(other),
+    }
+}
+
+pub(super) fn describe_defect(error: &CertificateError) -> String {
+    match error {
+        CertificateError::Other(other)
+            if other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) =>
+        {
+            MARKED_AS_CA.to_owned()
+        }
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            UNSUPPORTED_SIGNATURE.to_owned()
+        }
+        other => other.to_string(),
     }
 }
 
