@@ -13,7 +13,7 @@ PATH=$tools/bin:$PATH
 
 if [ "${1-}" = client ]; then
   PYTHONPATH=$PWD/python/src exec pytest --quiet --timeout 600 -p no:cacheprovider \
-    python/tests/test_{client,conveniences,ports,removals,table,update}.py -k "not simulat"
+    python/tests/test_{bucket_types,certificates,client,conveniences,many,ports,removals,table,update}.py -k "not simulat"
 fi
 
 rm -rf "$tools/wheels"

@@ -59,13 +59,13 @@ def test_addresses_can_be_one_string(cluster):
     ):
         with client:
             client.ping()
-            assert len(client._real.pools) == 3
+            assert len(client._real.hosts) == 3
 
 
 def test_a_url_gives_the_login():
     client = cartwheel.Client.from_url("https://sh%6Fp:a,b@c%2F@n1:8443,n2")
-    assert [pool.name for pool in client._real.pools] == ["https://n1:8443", "https://n2"]
-    assert (client._real.pools[0]._security.user, client._real.pools[0]._security.password) == ("shop", "a,b@c/")
+    assert [host.name for host in client._real.hosts] == ["https://n1:8443", "https://n2"]
+    assert (client._real.hosts[0].security.user, client._real.hosts[0].security.password) == ("shop", "a,b@c/")
 
 
 @pytest.mark.parametrize("create", [cartwheel.Client, cartwheel.Client.from_url])

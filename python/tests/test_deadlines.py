@@ -57,8 +57,8 @@ def test_nothing_is_sent_after_the_timeout():
     assert (world.sent, caught.value.may_be_done) == ([(0, "GET")], False)
 
 
-@pytest.mark.parametrize(("delays", "seconds"), [([50], 50), ([99, 1], 11), ([35, 35, 35], 55)])
-def test_a_silent_node_is_left_only_for_another(delays, seconds):
+@pytest.mark.parametrize(("delays", "seconds"), [([50], 60), ([99, 1], 11), ([35, 35, 35], 55)])
+def test_the_last_silent_node_gets_all_the_time(delays, seconds):
     world = SlowNodes(*delays)
     world.client().get("b", "k", timeout=60)
     assert world.time == seconds

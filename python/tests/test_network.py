@@ -64,7 +64,7 @@ def test_only_the_complete_response_of_a_node_is_a_success(connect, name):
     [
         (503, b"<p>The server is overloaded. Please try again later.</p>", cartwheel.UnexpectedResponse, True),
         (308, b"", cartwheel.UnexpectedResponse, False),
-        (503, b"overload", cartwheel.Overloaded, False),
+        (503, b"overload", cartwheel.Overloaded, True),
         (400, b"Could not parse field 'a_int', value 'not_present'.\n", cartwheel.Refused, False),
     ],
 )
@@ -106,7 +106,7 @@ def test_an_interrupted_call_leaves_no_response_for_the_next(monkeypatch):
         client = cartwheel.Client(node, attempts=1)
         with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
             client.get("b", "k")
-            patch.setattr("cartwheel._world._block", interrupt)
+            patch.setattr("cartwheel._world.block", interrupt)
             client.get("b", "first")
         assert client.get("b", "second").value == b"second"
 
@@ -160,7 +160,7 @@ def test_the_timeout_ends_a_lookup_and_a_handshake(connect, monkeypatch):
 @both_clients
 def test_a_transfer_that_progresses_outlasts_the_attempt_timeout(connect, monkeypatch):
     clock = itertools.count(time.monotonic())
-    monkeypatch.setattr("cartwheel._connection.time", SimpleNamespace(monotonic=lambda: next(clock)))
+    monkeypatch.setattr("cartwheel._waiting.time", SimpleNamespace(monotonic=lambda: next(clock)))
     monkeypatch.setattr("cartwheel._connection.CHUNK_BYTES", 10)
     with server(echo) as node:
         assert connect(node, timeout=9999, attempt_timeout=60, attempts=1).get("b", "k" * 999).value == b"k" * 999

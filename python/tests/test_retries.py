@@ -1,40 +1,33 @@
 """Tests what the client sends to nodes that fail. A script stands in for the network."""
 
-import queue
-import threading
+from collections.abc import Callable
 
 import pytest
 
 import cartwheel
-from cartwheel._world import PING, RealWorld, Request, Response
+from cartwheel._world import RealWorld, Request, Response
 
 
 class Script(RealWorld):
     def __init__(self, *failures: type[cartwheel.Error]) -> None:
         self.failures = list(failures)
         self.sent: list[tuple[int, Request]] = []
-        self.pongs: queue.Queue[bool] = queue.Queue()
+        self.pings: list[Callable[[bool], None]] = []
         self.time = 0.0
         self.client = cartwheel.Client(["n1", "n2"], backoff=0, _world=self)
 
     def send(self, node: int, request: Request, timeout: float) -> Response:
-        if request != PING:
-            self.sent.append((node, request))
-            self.last_timeout = timeout
-            if self.failures:
-                raise self.failures.pop(0)
-        elif not self.pongs.get(timeout=60):
-            raise cartwheel.TimedOut
+        self.sent.append((node, request))
+        self.last_timeout = timeout
+        if self.failures:
+            raise self.failures.pop(0)
         return Response(404, {}, b"not found") if request.method == "GET" else Response(204, {}, b"")
 
     def now(self) -> float:
         return self.time
 
-    def end_ping(self, is_answered: bool) -> None:
-        pings = [thread for thread in threading.enumerate() if thread.name == "cartwheel ping"]
-        self.pongs.put(is_answered)
-        for thread in pings:
-            thread.join()
+    def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
+        self.pings.append(report)
 
     def headers(self, name: str) -> list[str | None]:
         return [request.headers.get(name) for _, request in self.sent]
@@ -53,7 +46,7 @@ def test_a_failed_node_gets_no_request_until_it_has_answered_a_ping() -> None:
     world.client.put("b", "k", "v")
     for is_answered in [False, True]:
         assert nodes_used_a_minute_later() == {1}
-        world.end_ping(is_answered)
+        world.pings.pop()(is_answered)
     assert nodes_used_a_minute_later() == {0, 1}
 
 
@@ -121,7 +114,7 @@ def test_a_delete_that_is_retried_by_id_spares_a_later_write(own_id: str | None)
     send, contexts = world.send, iter(["first", "later"])
 
     def send_to_changing_key(node: int, request: Request, timeout: float) -> Response:
-        if request.method == "GET" and request != PING:
+        if request.method == "GET":
             return Response(200, {"x-riak-vclock": next(contexts), "content-type": "text/plain"}, b"v")
         return send(node, request, timeout)
 
@@ -166,7 +159,7 @@ def test_the_last_node_that_can_be_reached_gets_the_whole_timeout() -> None:
         ("undecodable", b"", cartwheel.Refused, True),
         ("of_a_later_release", b"overloaded; nothing was done", cartwheel.UnexpectedResponse, True),
         (None, b"request timed out", cartwheel.TimedOut, True),
-        (None, b"overload", cartwheel.Overloaded, False),
+        (None, b"overload", cartwheel.Overloaded, True),
     ],
 )
 def test_the_code_of_an_error_overrides_its_text(

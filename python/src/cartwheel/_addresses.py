@@ -2,9 +2,8 @@
 
 import re
 from collections.abc import Iterable
-from urllib.parse import unquote
-
-from urllib3.util import Url, parse_url
+from contextlib import suppress
+from urllib.parse import unquote, urlsplit
 
 _FORMS = "expected HOST:PORT, or a URL such as https://HOST:PORT"
 
@@ -17,13 +16,13 @@ def split(nodes: str | Iterable[str]) -> list[str]:
     return [node.strip() for text in texts for node in text.strip().rstrip(",").split(",")]
 
 
-def parse(node: str, default_scheme: str) -> Url:
-    try:
-        url = parse_url(node if "://" in node else f"{default_scheme}://{node}")
-    except ValueError:
-        url = None
-    if url and url.scheme in ("http", "https") and url.host and url.path in (None, "/"):
-        return url
+def parse(node: str, default_scheme: str) -> tuple[str, str, int | None]:
+    """Returns the scheme, the host and the port."""
+    with suppress(ValueError):
+        url = urlsplit(node if "://" in node else f"{default_scheme}://{node}")
+        host = unquote(url.hostname or "")
+        if url.scheme in ("http", "https") and re.fullmatch(r"[\w.:%~-]+", host) and url.path in ("", "/"):
+            return url.scheme, host if host.isascii() else host.encode("idna").decode(), url.port
 
     # What follows the host may be a password without its `@`, or a query with one.
     start = re.match(r"(\w+://)?[\w.-]*(:\d+\b)?", node)

@@ -5,11 +5,14 @@ it, so it runs to completion in one step, without an event loop.
 """
 
 import inspect
-from collections.abc import Callable, Coroutine
+import types
+from collections.abc import Callable, Coroutine, Generator, Sequence
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+Lane = Coroutine[Any, Any, None]
 
 
 def finish(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -25,6 +28,31 @@ def finish(coroutine: Coroutine[Any, Any, T]) -> T:
         raise
     coroutine.close()
     raise TypeError("a Client cannot wait for an async function; use an AsyncClient")
+
+
+@types.coroutine
+def suspend(wait: object) -> Generator[object, bool, bool]:
+    """Hands `wait` to `interleave`, and returns its result."""
+    return (yield wait)
+
+
+def interleave(lanes: Sequence[Lane], block_for_any: Callable[[dict[Lane, Any]], dict[Lane, bool]]) -> None:
+    """Runs coroutines concurrently in this thread. `block_for_any` takes their waits, and returns those that ended."""
+    waits: dict[Lane, Any] = {}
+    results: dict[Lane, Any] = dict.fromkeys(lanes)
+    try:
+        while True:
+            for lane, result in results.items():
+                try:
+                    waits[lane] = lane.send(result)
+                except StopIteration:
+                    waits.pop(lane, None)
+            if not waits:
+                return
+            results = block_for_any(waits)
+    finally:
+        for lane in lanes:
+            lane.close()
 
 
 def blocking(describe: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:

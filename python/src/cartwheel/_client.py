@@ -4,16 +4,21 @@ from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any, ClassVar, Self, cast
 
 from . import _addresses as addresses
+from . import _bucket_types as bucket_types
+from . import _many as many
 from . import _operations as operations
+from ._attempts import Retries
 from ._blocking import blocking, finish
-from ._calls import Caller, Retries, Style
+from ._calls import Caller, Style
 from ._data_types import AsyncCounter, AsyncHll, AsyncMap, AsyncSet, Counter, Hll, Map, Set
 from ._listings import Names, names_of
+from ._nodes import Nodes
 from ._objects import Term
 from ._options import Seconds, seconds_of
-from ._pool import File, Security
+from ._real_nodes import RealNodes
 from ._requests import Name, index_path, new_request_id
-from ._world import AsyncWorld, RealWorld, World
+from ._security import File, Security
+from ._world import SIMULATED, AsyncWorld, RealWorld, World
 
 PAGE_SIZE = 1000
 
@@ -25,7 +30,7 @@ class _BaseClient:
         self,
         nodes: str | Iterable[str] = "127.0.0.1:8098",
         *,
-        timeout: Seconds = 30.0,
+        timeout: Seconds | None = None,
         attempt_timeout: Seconds | None = None,
         attempts: int = 4,
         backoff: Seconds = 0.05,
@@ -37,13 +42,19 @@ class _BaseClient:
         _world: World | AsyncWorld | None = None,
     ) -> None:
         names = addresses.split(nodes)
-        silence = None if attempt_timeout is None else seconds_of(attempt_timeout)
-        retries = Retries(seconds_of(timeout), silence, attempts, seconds_of(backoff))
-        self._real: RealWorld | None = None
-        if _world is None:
-            self._real = RealWorld(names, Security(ca_file, cert_file, key_file, user, password))
-            _world = self._world_over(self._real)
-        self._caller = Caller(_world, len(names), retries, self._style if self._real else None)
+        limit, silence = (None if time is None else seconds_of(time) for time in (timeout, attempt_timeout))
+        retries = Retries(limit, silence, attempts, seconds_of(backoff))
+        self._real: RealNodes | None = None
+        if _world is not None:
+            self._caller = Caller(_world, Nodes(len(names)), retries, None)
+            return
+
+        self._real = RealNodes(names, Security(ca_file, cert_file, key_file, user, password))
+        # A missing file should stop a program at startup, but a simulation does not need the files.
+        if SIMULATED.get() is None:
+            for host in self._real.hosts:
+                host.tls()
+        self._caller = Caller(self._real_world(), self._real, retries, self._style)
 
     @classmethod
     def from_url(cls, url: str, **options: Any) -> Self:
@@ -60,8 +71,8 @@ class _BaseClient:
         """Returns an ID for a write that the program may retry itself."""
         return new_request_id(self._caller.begin())
 
-    def _world_over(self, real: RealWorld) -> World | AsyncWorld:
-        return real
+    def _real_world(self) -> World | AsyncWorld:
+        return RealWorld()
 
     def _close(self) -> None:
         if self._real and not self._caller.simulated():
@@ -72,11 +83,14 @@ class Client(_BaseClient):
     """A client that spreads requests over the nodes of one cluster, and fails over if one goes down.
 
     Threads and forked processes can share it. Each node is `HOST:PORT` or a URL, using its HTTP port. `nodes` is a list,
-    or a string with commas. `timeout` limits a whole call, in seconds or as a `timedelta`.
+    or a string with commas. A name with several addresses is several nodes.
 
-    Each request is tried up to `attempts` times, with delays that start at `backoff`. An attempt is abandoned if no
-    byte is transferred for `attempt_timeout`; the default is 10 s, as long as there is another node left to try.
-    `ca_file` enables TLS. A user authenticates with a `password`, or with `cert_file` and `key_file`.
+    `timeout` limits a whole call, in seconds or as a `timedelta`. The default is 30 s, plus the time during which bytes
+    flow. Each request is tried up to `attempts` times, with delays that start at `backoff`. An attempt is abandoned if
+    no byte is transferred for `attempt_timeout`; the default is 10 s, except at the last node, or a single node's retry.
+
+    `ca_file` enables TLS. A user authenticates with a `password`, or with `cert_file` and `key_file`. New connections
+    use these files as they are then.
 
     Methods take Riak's options as keyword arguments, such as `r=2` or `w="all"`, as well as their own `timeout`. They
     raise `Error` on failure.
@@ -86,14 +100,19 @@ class Client(_BaseClient):
 
     ping = blocking(operations.ping)
     get = blocking(operations.get)
+    exists = blocking(operations.exists)
     put = blocking(operations.put)
     delete = blocking(operations.delete)
+    get_many = blocking(many.get_many)
+    put_many = blocking(many.put_many)
+    delete_many = blocking(many.delete_many)
     update = blocking(operations.update)
     update_json = blocking(operations.update_json)
     keys = blocking(operations.keys)
     buckets = blocking(operations.buckets)
     props = blocking(operations.props)
     set_props = blocking(operations.set_props)
+    create_bucket_type = blocking(bucket_types.create_bucket_type)
 
     def counter(self, bucket: Name, key: Name, *, bucket_type: Name) -> Counter:
         return Counter(self._caller, bucket_type, bucket, key)
@@ -162,14 +181,19 @@ class AsyncClient(_BaseClient):
 
     ping = operations.ping
     get = operations.get
+    exists = operations.exists
     put = operations.put
     delete = operations.delete
+    get_many = many.get_many
+    put_many = many.put_many
+    delete_many = many.delete_many
     update = cast(operations.AsyncUpdate[list[bytes]], operations.update)
     update_json = cast(operations.AsyncUpdate[list[Any]], operations.update_json)
     keys = operations.keys
     buckets = operations.buckets
     props = operations.props
     set_props = operations.set_props
+    create_bucket_type = bucket_types.create_bucket_type
 
     def counter(self, bucket: Name, key: Name, *, bucket_type: Name) -> AsyncCounter:
         return AsyncCounter(self._caller, bucket_type, bucket, key)
@@ -230,11 +254,11 @@ class AsyncClient(_BaseClient):
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    def _world_over(self, real: RealWorld) -> AsyncWorld:
+    def _real_world(self) -> AsyncWorld:
         # Imported here, so that programs that do not use this client do not pay for importing asyncio.
         from ._async_world import RealAsyncWorld
 
-        return RealAsyncWorld(real)
+        return RealAsyncWorld()
 
 
 class _Pages:

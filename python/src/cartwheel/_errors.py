@@ -1,5 +1,8 @@
 """The client's errors. Each one reports whether the request may have changed the data."""
 
+from collections.abc import Mapping
+from typing import Any
+
 
 class Error(Exception):
     """A request failed."""
@@ -16,6 +19,10 @@ class Error(Exception):
 
 class Unreachable(Error):
     """The client could not connect to a node."""
+
+
+class Moved(Unreachable):
+    """A lookup has changed the addresses of a name, so the call must choose its node again. Programs never see it."""
 
 
 class Broken(Error):
@@ -56,6 +63,16 @@ class NotPresent(Refused):
 
 class ConditionFailed(Refused):
     """The condition of a write did not hold."""
+
+
+class Incomplete(Error):
+    """Some keys of `put_many` or `delete_many` failed. `may_be_done` is whether any key may have changed."""
+
+    errors: Mapping[Any, Error]
+    """The error of each key that failed, with its own `may_be_done` and `request_id`. All other keys succeeded."""
+
+    def __str__(self) -> str:
+        return Exception.__str__(self)
 
 
 class Siblings(Error):

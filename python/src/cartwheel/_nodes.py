@@ -4,7 +4,7 @@ A failed node gets no more requests until it has answered a ping, unless all nod
 """
 
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Any, TypeVar
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -14,12 +14,21 @@ AVOIDANCE_MAX = 5.0
 OPEN_WRITES_MIN = 4096
 
 
-@dataclass
+@dataclass(eq=False, slots=True)
 class Node:
+    target: Any
+    """What the world needs to reach the node: a `Pool`, or the number of a simulated node."""
+    host: object = None
+    """The name that has this address, perhaps among others."""
+    is_unproven: bool = False
+    """Whether the name has both IPv4 and IPv6 addresses, and this one has never responded."""
     requests: int = 0
     avoidance: float = 0.0
     """The delay between the last failure and the next ping, or 0 if the node has responded since."""
     ping_at: float = 0.0
+
+    def trust(self) -> None:
+        self.avoidance, self.is_unproven = 0.0, False
 
     def suspect(self) -> None:
         """Makes the next request trigger a ping of this node."""
@@ -32,12 +41,19 @@ class Node:
 
 class Nodes:
     def __init__(self, count: int) -> None:
-        self.all = [Node() for _ in range(count)]
+        self._all = [Node(number) for number in range(count)]
         self._selections = 0
         self.open_writes: dict[str, int] = {}
         """The IDs of the latest writes in doubt, each with the number of its attempts that may have been applied."""
         self.open_deletes: dict[tuple[str, str], str] = {}
         """The contexts of the latest deletes that may have been applied, by ID and path."""
+
+    def current(self) -> list[Node]:
+        return self._all
+
+    def after_fork(self) -> None:
+        """Forgets the requests and pings of the parent's threads, which never complete in the child."""
+        self.open_writes, self.open_deletes = {}, {}
 
     def note_attempts(self, request_id: str, in_doubt: int) -> None:
         """Records how many attempts of a write may have been applied. Refused writes must not displace the others."""
@@ -46,21 +62,23 @@ class Nodes:
         else:
             self.open_writes.pop(request_id, None)
 
-    def choose(self, tried: dict[int, int]) -> int:
+    def choose(self, nodes: list[Node], tried: dict[Node, int]) -> Node:
         """Selects the available node with the fewest requests, round-robin, or else the one with the least backoff.
 
-        `tried` has the number of the call's last attempt at each node. Those nodes come last, because one that refuses
-        at once always has the fewest requests.
+        `tried` has the order of the call's failures. Those nodes come last, because one that refuses at once always has
+        the fewest requests.
         """
-        nodes, first = self.all, self._selections % len(self.all)
+        first = self._selections % len(nodes)
         self._selections += 1
         node = nodes[first]
-        if first not in tried and not node.requests and not node.avoidance:
-            return first
-        turns: list[int] = [*range(first, len(nodes)), *range(first)]
-        return min(
-            turns, key=lambda i: (nodes[i].avoidance > 0, tried.get(i, 0), nodes[i].avoidance, nodes[i].requests)
-        )
+        if node not in tried and not node.requests and not node.avoidance:
+            return node
+
+        def rank(node: Node) -> tuple[float, ...]:
+            order = tried.get(node, 0)
+            return node.avoidance > 0, node.is_unproven and order > 0, order, node.avoidance, node.requests
+
+        return min(nodes[first:] + nodes[:first], key=rank)
 
 
 def remember(latest: dict[K, V], key: K, value: V) -> None:

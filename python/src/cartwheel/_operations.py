@@ -79,7 +79,15 @@ async def get(
 
     For a key that does not exist, the result is not `None`, and counts as true in an `if`. Test its `is_found`.
     """
-    return await _read(self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key), options)
+    return await read(self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key), options)
+
+
+@showing_options
+async def exists(
+    self: AnyClient, /, bucket: Name, key: Name, *, bucket_type: Name | None = None, **options: Unpack[ReadOptions]
+) -> bool:
+    """Returns whether the key has any value. It costs as much as a `get`."""
+    return (await get(self, bucket, key, bucket_type=bucket_type, **options)).is_found
 
 
 @showing_options
@@ -107,8 +115,8 @@ async def put(
     `Content` that was read keeps its expiry.
     """
     call, content = self._caller.begin(options.get("timeout")), Content.of(value)
-    if (content.omitted or content.altered) and (meta is None or indexes is None):
-        raise ValueError("this Content had metadata that HTTP cannot carry; pass `meta` and `indexes` to replace it")
+    if meta is not None and indexes is not None:
+        content = replace(content, omitted=0, altered=0)
     if content_type or meta is not None or indexes is not None:
         content = replace(
             content,
@@ -117,17 +125,16 @@ async def put(
             meta=content.meta if meta is None else meta,
             indexes=content.indexes if indexes is None else indexes,
         )
-    headers = headers_of(content, context)
+    path = f"{bucket_path(bucket_type, bucket)}/keys" if key is None else key_path(bucket_type, bucket, key)
+    request = put_request(path, content, context, options)
+    headers = request.headers
     if if_not_modified and context:
         headers["X-Riak-If-Not-Modified"] = headers["X-Riak-Vclock"]
     if if_none_match or (if_not_modified and not context):
         headers["If-None-Match"] = "*"
-    path = f"{bucket_path(bucket_type, bucket)}/keys" if key is None else key_path(bucket_type, bucket, key)
-    query = _write_query(options, content, is_rewrite=content._is_read and bool(context))
-    request = Request("POST" if key is None else "PUT", path + query, headers, content.value)
     kind = name_object_write(call, request, request_id)
     if key is None:
-        return await call.send(request, kind, created_key)
+        return await call.send(request._replace(method="POST"), kind, created_key)
     try:
         await call.send(request, kind, written)
     except ConditionFailed as error:
@@ -158,6 +165,10 @@ async def delete(
 ) -> None:
     """Deletes the values of the read that returned `context`. Without a context, reads the key first."""
     call, path = self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key)
+    await delete_path(call, path, context, request_id, options)
+
+
+async def delete_path(call: Call, path: str, context: str | None, request_id: str | None, options: Options) -> None:
     for_read, for_write = split_options(options)
     if context is None and request_id:
         # A retry must not read again, or it would delete what was written since.
@@ -284,25 +295,33 @@ async def listing(client: AnyClient, path: str, field: str, options: Options) ->
     return await client._caller.begin(options["timeout"]).send(request, "read", json_with(field, list))
 
 
-def _read(call: Call, path: str, options: Options) -> Awaitable[Object]:
+def read(call: Call, path: str, options: Options) -> Awaitable[Object]:
     request = Request("GET", path + query_of(options, READ_OPTIONS), {"Accept": "multipart/mixed, */*;q=0.5"})
     return call.send(request, "read", object_of)
+
+
+def put_request(path: str, content: Content, context: str | None, options: Options) -> Request:
+    if content.omitted or content.altered:
+        raise ValueError("this Content had metadata that HTTP cannot carry; pass `meta` and `indexes` to replace it")
+    headers = headers_of(content, context)
+    query = _write_query(options, content, is_rewrite=content._is_read and bool(context))
+    return Request("PUT", path + query, headers, content.value)
 
 
 async def _read_for_delete(call: Call, path: str, options: Options) -> Object:
     """A delete is a write, so one replica is enough if R nodes are unreachable, unless the caller set `r`."""
     try:
-        return await _read(call, path, {"fill": "never", **options})
+        return await read(call, path, {"fill": "never", **options})
     except QuorumUnmet:
         if "r" in options:
             raise
-        return await _read(call, path, {"fill": "never", **options, "r": 1, "notfound_ok": False})
+        return await read(call, path, {"fill": "never", **options, "r": 1, "notfound_ok": False})
 
 
 async def _is_still_deleted(call: Call, path: str, context: str) -> bool:
     """Nodes never consider a deleted key to be "not modified", even with the context of its tombstone."""
     try:
-        found = await _read(call, path, {"fill": "never"})
+        found = await read(call, path, {"fill": "never"})
     except Denied:
         return False
     return not found.contents and found.context == context
@@ -319,7 +338,7 @@ async def _update(
 ) -> Any:
     call = caller.begin(options.get("timeout"))
     for_read, for_write = split_options(options)
-    found = await _read(call, path, {"fill": "with_siblings", **for_read})
+    found = await read(call, path, {"fill": "with_siblings", **for_read})
     value = merge(found.json_values if is_json else found.values)
     if hasattr(type(value), "__await__"):
         value = await value

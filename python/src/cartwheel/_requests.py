@@ -8,7 +8,8 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from ._calls import Call, Kind
+from ._attempts import Kind
+from ._calls import Call
 from ._messages import Request
 from ._options import ReadOptions, WriteOptions, seconds_of, ttl_of
 

@@ -4,6 +4,7 @@ import json
 import logging
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, TypeVar
 from urllib.parse import unquote_plus
 
@@ -36,6 +37,11 @@ _LISTING_ERRORS: dict[str, type[errors.Error]] = {
     "timeout": errors.TimedOut,
     "overload": errors.Overloaded,
     "not_a_member": errors.Overloaded,
+}
+
+_ADMIN_ERRORS: dict[str, type[errors.Error]] = {
+    "undefined": errors.NoSuchType,
+    "already_active": errors.ConditionFailed,
 }
 
 _MESSAGES = {
@@ -87,6 +93,15 @@ def pong(response: Response) -> None:
 
 def written(response: Response) -> None:
     expect(response.status == 204)
+    _log_warning(response)
+
+
+def acknowledged(response: Response) -> None:
+    expect(response.status == 200 and json.loads(response.body) == {})
+    _log_warning(response)
+
+
+def _log_warning(response: Response) -> None:
     if warning := response.headers.get("x-cartwheel-warning"):
         # Not `warnings.warn`, which a filter can turn into an error although the write has succeeded.
         logging.getLogger("cartwheel").warning(warning)
@@ -117,6 +132,11 @@ def json_with(field: str, kind: type) -> Reader[dict[str, Any]]:
 
 def _error_of(request: Request, response: Response) -> errors.Error:
     status, body = response.status, response.body.decode(errors="replace").strip()
+    if request.path.startswith("/cartwheel/") and status in (400, 404, 409):
+        with suppress(ValueError, LookupError, TypeError):
+            fields = json.loads(body)
+            return _ADMIN_ERRORS.get(fields["error"], errors.Refused)(fields["message"])
+
     is_typed = request.path.startswith("/types/")
     sent = response.headers.get("x-cartwheel-error-code")
     code = sent or _riak_errors.code_of(status, body, is_typed=is_typed)

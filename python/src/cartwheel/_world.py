@@ -1,29 +1,26 @@
 """A client's world: its interface to nodes, clocks and random numbers. The simulator provides its own."""
 
-import contextlib
 import secrets
 import socket
-import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Any, Protocol, runtime_checkable
 
-from urllib3.util import wait
-
-from ._blocking import finish
-from ._connection import Interest
+from ._blocking import Lane, finish, interleave, suspend
 from ._errors import Error
 from ._messages import PING, Request, Response
 from ._nodes import Nodes
-from ._pool import Pool, Security
+from ._pool import Pool
 from ._responses import is_sign_of_life
+from ._waiting import Interest, block, block_for_any, in_background
 
 __all__ = [
     "PING",
     "SIMULATED",
     "AsyncWorld",
+    "RealBase",
     "RealWorld",
     "Request",
     "Response",
@@ -32,11 +29,12 @@ __all__ = [
 ]
 
 
+@runtime_checkable
 class World(Protocol):
-    def send(self, node: int, request: Request, timeout: float) -> Response:
+    def send(self, node: Any, request: Request, timeout: float) -> Response:
         """Times out after `timeout` seconds of silence. `Unreachable` and `Denied` mean that nothing was sent."""
 
-    def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
+    def ping(self, node: Any, timeout: float, report: Callable[[bool], None]) -> None:
         """Returns immediately, and later reports whether the node responded."""
 
     def now(self) -> float: ...
@@ -45,13 +43,16 @@ class World(Protocol):
 
     def random_bits(self, count: int) -> int: ...
 
+    def together(self, lane: Callable[["AsyncWorld"], Lane], count: int) -> None:
+        """Runs `lane` that many times concurrently, and blocks until all have ended."""
+
 
 class AsyncWorld(Protocol):
     """Like `World`, but async. A task can be cancelled in `send` and in `sleep`."""
 
-    async def send(self, node: int, request: Request, timeout: float) -> Response: ...
+    async def send(self, node: Any, request: Request, timeout: float) -> Response: ...
 
-    def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None: ...
+    def ping(self, node: Any, timeout: float, report: Callable[[bool], None]) -> None: ...
 
     def now(self) -> float: ...
 
@@ -79,43 +80,46 @@ SIMULATED: ContextVar[Simulated | None] = ContextVar("cartwheel simulated", defa
 """While this is set, every call of every client goes to the simulated cluster instead of the client's own nodes."""
 
 
-class RealWorld:
-    def __init__(self, nodes: Sequence[str], security: Security) -> None:
-        self.pools = [Pool(node, security) for node in nodes]
-        # A missing file should stop a program at startup, but a simulation does not need the files.
-        if SIMULATED.get() is None:
-            for pool in self.pools:
-                pool.load_tls()
+class RealBase:
+    """What all worlds with real nodes share."""
 
-    def send(self, node: int, request: Request, timeout: float) -> Response:
-        return finish(self.pools[node].send(request, timeout, _block))
-
-    def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
+    def ping(self, node: Pool, timeout: float, report: Callable[[bool], None]) -> None:
         def run() -> None:
             try:
-                response = self.send(node, PING, timeout)
+                response = finish(node.send(PING, timeout, block))
             except Error:
                 report(False)
             else:
                 report(is_sign_of_life(response))
 
-        # Threads cannot start while the interpreter is shutting down, but the caller's request can still succeed.
-        with contextlib.suppress(RuntimeError):
-            threading.Thread(target=run, name="cartwheel ping", daemon=True).start()
+        in_background("cartwheel ping", run)
 
     def now(self) -> float:
         return time.monotonic()
 
-    def sleep(self, seconds: float) -> None:
-        time.sleep(seconds)
-
     def random_bits(self, count: int) -> int:
         return secrets.randbits(count)
 
-    def close(self) -> None:
-        for pool in self.pools:
-            pool.close()
+
+class RealWorld(RealBase):
+    def send(self, node: Pool, request: Request, timeout: float) -> Response:
+        return finish(node.send(request, timeout, block))
+
+    def sleep(self, seconds: float) -> None:
+        time.sleep(seconds)
+
+    def together(self, lane: Callable[[AsyncWorld], Lane], count: int) -> None:
+        interleave([lane(_LaneWorld()) for _ in range(count)], block_for_any)
 
 
-async def _block(sock: socket.socket, interest: Interest, seconds: float) -> None:
-    wait.wait_for_socket(sock, read=True, write=interest == "read or write", timeout=seconds)
+class _LaneWorld(RealBase):
+    """Leaves all waiting to `interleave`."""
+
+    async def send(self, node: Pool, request: Request, timeout: float) -> Response:
+        return await node.send(request, timeout, self._wait)
+
+    async def sleep(self, seconds: float) -> None:
+        await self._wait(None, "read", seconds)
+
+    async def _wait(self, sock: socket.socket | None, interest: Interest, seconds: float) -> bool:
+        return await suspend((sock, interest, self.now() + seconds))

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from .._blocking import Lane, interleave, suspend
 from .._errors import Broken, TimedOut, Unreachable
 from .._world import PING, Request, Response
 from . import places
@@ -58,6 +59,10 @@ class _Nodes:
         self._run.trouble.on_sent(ticket, self._scheduler.now_ns)
         return ticket
 
+    def _abandon(self, ticket: int) -> None:
+        self._scheduler.abandon(ticket)
+        self._run.trouble.on_ended(ticket, self._scheduler.now_ns, has_failed=True)
+
     def _response(self, visit: VisitState, line: Line, node: int, timeout: float) -> Response:
         if visit.ending == "crashed":
             self._run.stop()
@@ -87,6 +92,32 @@ class World(_Nodes):
     def sleep(self, seconds: float) -> None:
         self._run.sleep(seconds)
 
+    def together(self, lane: Callable[["_LaneWorld"], Lane], count: int) -> None:
+        interleave([lane(_LaneWorld(self._run, self._nodes)) for _ in range(count)], self._block_for_any)
+
+    def _block_for_any(self, replies: dict[Lane, list[object]]) -> dict[Lane, bool]:
+        self._scheduler.wait_until(lambda: any(replies.values()))
+        return {lane: True for lane, reply in replies.items() if reply}
+
+
+class _LaneWorld(_Nodes):
+    """Leaves all waiting to `interleave`. A wait is a list, and ends when something is added to it."""
+
+    async def send(self, node: int, request: Request, timeout: float) -> Response:
+        visit = self._run.before_request()
+        replies: list[Line] = []
+        ticket = self._request(visit, node, request, timeout, replies.append)
+        try:
+            await suspend(replies)
+            return self._response(visit, replies[0], node, timeout)
+        finally:
+            self._abandon(ticket)
+
+    async def sleep(self, seconds: float) -> None:
+        ends: list[None] = []
+        self._scheduler.after(ns(seconds), lambda: ends.append(None))
+        await suspend(ends)
+
 
 class AsyncWorld(_Nodes):
     async def send(self, node: int, request: Request, timeout: float) -> Response:
@@ -100,8 +131,7 @@ class AsyncWorld(_Nodes):
         try:
             return self._response(visit, await reply, node, timeout)
         finally:
-            self._scheduler.abandon(ticket)
-            self._run.trouble.on_ended(ticket, self._scheduler.now_ns, has_failed=True)
+            self._abandon(ticket)
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
