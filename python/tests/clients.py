@@ -47,7 +47,7 @@ def value(body):
 
 
 @contextlib.contextmanager
-def server(respond):
+def server(respond, tls=None):
     """`respond` takes the last segment of a request's path, and returns chunks of bytes. A `None` chunk disconnects."""
 
     class Handler(socketserver.StreamRequestHandler):
@@ -64,6 +64,10 @@ def server(respond):
     class Server(socketserver.ThreadingTCPServer):
         daemon_threads = True
         request_queue_size = 128
+
+        def get_request(self):
+            sock, address = super().get_request()
+            return tls.wrap_socket(sock, server_side=True, do_handshake_on_connect=False) if tls else sock, address
 
     with Server(("127.0.0.1", 0), Handler) as listener:
         threading.Thread(target=listener.serve_forever, args=(0.005,), daemon=True).start()

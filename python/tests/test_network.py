@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import multiprocessing
 import pickle
+import select
 import socket
 import threading
 import time
@@ -72,6 +73,24 @@ def test_words_within_a_text_do_not_decide_an_error(status, body, error, may_be_
     with server(lambda _: [response(status, body)]) as node, pytest.raises(error) as caught:
         cartwheel.Client(node, attempts=1).put("b", "k", "v")
     assert (type(caught.value), caught.value.may_be_done) == (error, may_be_done)
+
+
+@both_clients
+def test_a_response_can_arrive_in_any_pieces(connect, monkeypatch):
+    head = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nX-Riak-Meta-Empty:\r\nX-Riak-Meta-A: b \r\n"
+    rest = b"X-Riak-Vclock: AA==\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nw\r\n2\r\nho\r\n0\r\n\r\n"
+    with server(lambda _: [head + rest]) as node:
+        for size in (1, 7, 999):
+            monkeypatch.setattr("cartwheel._connection.CHUNK_BYTES", size)
+            found = connect(node, attempts=1).get("b", "k")
+            assert (found.value, found.context, found.contents[0].meta) == (b"who", "AA==", {"empty": "", "a": "b"})
+
+
+def test_the_client_works_without_poll(monkeypatch):
+    with server(echo) as node:
+        monkeypatch.setattr("cartwheel._waiting.select", SimpleNamespace(select=select.select))
+        client = cartwheel.Client(node, attempts=1)
+        assert [client.get("b", "x").value, client.get_many("b", ["y"])["y"].value] == [b"x", b"y"]
 
 
 @both_clients

@@ -188,3 +188,48 @@ def test_refused_writes_do_not_displace_one_in_doubt() -> None:
 
     client.put("b", "k", "v", request_id=caught.value.request_id)
     assert world.headers("X-Cartwheel-Attempt")[-1] == "1"
+
+
+REFUSAL = {"x-cartwheel-error-code": "not_serving"}
+
+
+@pytest.mark.parametrize(
+    ("status", "headers", "may_be_done"),
+    [
+        (503, REFUSAL, False),
+        (503, REFUSAL | {"server": "nginx/1.22.1"}, True),
+        (503, REFUSAL | {"server": "awselb/2.0", "x-cartwheel-applied": "no"}, True),
+        (503, REFUSAL | {"via": "1.1 edge"}, True),
+        (503, REFUSAL | {"server": "nginx", "x-cartwheel-proxy-attempts": "2"}, True),
+        (503, REFUSAL | {"server": "nginx", "x-cartwheel-proxy-attempts": "1"}, False),
+        (429, {}, True),
+        (429, {"server": "nginx", "x-cartwheel-proxy-attempts": "1"}, True),
+    ],
+)
+def test_a_refusal_is_in_doubt_if_a_proxy_may_have_tried_another_node(
+    status: int, headers: dict[str, str], may_be_done: bool
+) -> None:
+    world = Script()
+    world.send = lambda node, request, timeout: world.sent.append((node, request)) or Response(status, headers, b"")
+    with pytest.raises(cartwheel.Overloaded) as caught:
+        world.client.put("b", "k", "v")
+    assert caught.value.may_be_done == may_be_done
+    assert world.headers("X-Cartwheel-Attempt") == ([None, "1", "2", "3"] if may_be_done else [None] * 4)
+    assert [node for node, _ in world.sent] == [0, 1, 0, 1]
+
+
+@pytest.mark.parametrize(("server", "may_be_done"), [("envoy", True), ("MochiWeb/3.0 WebMachine/1.11", False)])
+def test_a_condition_that_fails_behind_a_proxy_is_in_doubt(server: str, may_be_done: bool) -> None:
+    world = Script()
+    world.send = lambda *_: Response(412, {"server": server}, b"")
+    with pytest.raises(cartwheel.ConditionFailed) as caught:
+        world.client.put("b", "k", "v", if_none_match=True)
+    assert caught.value.may_be_done == may_be_done
+
+
+def test_a_write_that_cannot_be_retried_gets_the_whole_timeout() -> None:
+    world = Script()
+    send, denied = world.send, Response(403, {"x-cartwheel-error-code": "denied"}, b"")
+    world.send = lambda node, request, timeout: denied if request.method == "GET" else send(node, request, timeout)
+    world.client.delete("b", "k")
+    assert world.last_timeout == 30

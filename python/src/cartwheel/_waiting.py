@@ -1,6 +1,5 @@
 """Waits for sockets. They never block and belong to no event loop, so both clients share all code that uses them."""
 
-import math
 import select
 import socket
 import threading
@@ -53,10 +52,7 @@ class Timer:
 
 
 def is_ready(sock: socket.socket, interest: Interest, seconds: float = 0.0) -> bool:
-    # Not `selectors`, which takes longer than the system call itself.
-    poll = select.poll()
-    poll.register(sock, _EVENTS[interest])
-    return bool(poll.poll(seconds * 1000))
+    return bool(_poll({sock.fileno(): interest}, seconds))
 
 
 async def block(sock: socket.socket, interest: Interest, seconds: float) -> bool:
@@ -65,17 +61,26 @@ async def block(sock: socket.socket, interest: Interest, seconds: float) -> bool
 
 def block_for_any(waits: Mapping[K, Pending]) -> dict[K, bool]:
     """Returns the waits that have ended, each with whether its socket is ready."""
-    poll, first_end, keys = select.poll(), math.inf, {}
-    for key, (sock, interest, end) in waits.items():
-        first_end = min(first_end, end)
-        if sock:
-            keys[sock.fileno()] = key
-            poll.register(sock, _EVENTS[interest])
-
-    events = poll.poll(min(max(first_end - time.monotonic(), 0), WAIT_SECONDS_MAX) * 1000)
+    keys = {sock.fileno(): key for key, (sock, _, _) in waits.items() if sock}
+    seconds = min([end for _, _, end in waits.values()]) - time.monotonic()
+    events = _poll({descriptor: waits[key][1] for descriptor, key in keys.items()}, max(seconds, 0))
     now = time.monotonic()
     late = {key: False for key, (_, _, end) in waits.items() if end <= now}
     return late | {keys[descriptor]: True for descriptor, _ in events}
+
+
+def _poll(interests: dict[int, Interest], seconds: float) -> list[tuple[int, int]]:
+    """Returns the descriptors that are ready. `selectors` would take longer than the system call itself."""
+    if not hasattr(select, "poll"):
+        # eventlet removes it.
+        writers = [descriptor for descriptor, interest in interests.items() if interest == "read or write"]
+        readable, writable, _ = select.select(list(interests), writers, [], seconds)
+        return [(descriptor, 0) for descriptor in readable + writable]
+
+    poll = select.poll()
+    for descriptor, interest in interests.items():
+        poll.register(descriptor, _EVENTS[interest])
+    return poll.poll(seconds * 1000)
 
 
 def in_background(name: str, work: Callable[[], None]) -> bool:
