@@ -72,11 +72,11 @@ if [ "${1-}" = install ]; then
     apt-get -qq install -y --no-install-recommends "${packages[@]}" >/dev/null
   fi
   [ -x "$tools/bin/pip" ] || run python3 -m venv "$tools"
-  run "$tools/bin/pip" install --quiet -c ci/constraints.txt maturin mypy ruff h11 time-machine urllib3 pyyaml types-pyyaml -r python/requirements-test.txt
+  run "$tools/bin/pip" install --quiet -c ci/constraints.txt maturin mypy ruff httptools time-machine pyyaml types-pyyaml -r python/requirements-test.txt
   for version in $(other_pythons); do
     [ -x "$tools/python$version/bin/pip" ] || run micromamba create -y -q -p "$tools/python$version" -c conda-forge "python=$version" pip
     run "$tools/python$version/bin/pip" install --quiet --root-user-action ignore -c ci/constraints.txt \
-      h11 time-machine urllib3 pytest pytest-timeout fastapi httpx gevent
+      httptools time-machine pytest pytest-timeout fastapi httpx gevent
   done
   run npm install --loglevel warn --no-audit --no-fund --no-update-notifier --fetch-timeout 60000 --no-save --prefix ci
   { has actionlint && has cargo-deny; } || run micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint=1.7.12 cargo-deny=0.19.0

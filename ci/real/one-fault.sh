@@ -11,7 +11,7 @@
 #   ci/real/one-fault.sh [OLD_BINARY]      starts the nodes on OLD_BINARY, and first upgrades, goes back and upgrades under load
 #
 # FAULTS overrides the number of faults, CARTWHEEL_BINARY the build, and PYTHON the interpreter, which needs
-# h11 and urllib3.
+# httptools.
 set -euo pipefail
 OLD_BINARY=${1:-${OLD_BINARY:-}}
 OLD_BINARY=${OLD_BINARY:+$(realpath -e "$OLD_BINARY")}
@@ -22,7 +22,7 @@ CARTWHEEL_BINARY=$(ci/binary.sh)
 if [ -z "${PYTHON:-}" ]; then
   PYTHON=$target/script-tools/bin/python
   [ -x "$PYTHON" ] || python3 -m venv "$target/script-tools"
-  "$PYTHON" -m pip install --quiet -c ci/constraints.txt h11 urllib3
+  "$PYTHON" -m pip install --quiet -c ci/constraints.txt httptools
 fi
 export OLD_BINARY CARTWHEEL_BINARY PYTHON
 

@@ -113,7 +113,8 @@ def _literal(host: str, port: int) -> tuple[Address, ...]:
 
 def _common_lines(authority: str, security: Security) -> str:
     # Without Accept-Encoding, a node returns a value in any encoding, and a proxy adds none.
-    headers = {"Host": authority, "User-Agent": "cartwheel-python"}
+    # No web page can set the last header, so a node without security then answers to any name.
+    headers = {"Host": authority, "User-Agent": "cartwheel-python", "Sec-Cartwheel-Client": "1"}
     if security.user is not None:
         login = base64.b64encode(f"{security.user}:{security.password}".encode(errors="surrogateescape"))
         headers["Authorization"] = f"Basic {login.decode()}"

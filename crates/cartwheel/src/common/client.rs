@@ -554,6 +554,7 @@ impl Client {
         let mut request = Request::builder()
             .method(&call.method)
             .uri(call.path)
+            .header(cartwheel_node::PROGRAM_HEADER, "1")
             .header(HOST, self.authority.as_str());
         for (name, value) in call.headers {
             request = request.header(*name, *value);

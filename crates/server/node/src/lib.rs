@@ -72,8 +72,8 @@ pub use lifecycle::start_error::StartError;
 pub use planted_bugs::PlantedBug;
 pub use runtime::Resolver;
 pub use security::{
-    DEV_CLUSTER, Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityChange, SecurityFileError,
-    SecurityReport, SecurityRequest, SourceReport, hash_password, is_empty_password,
+    DEV_CLUSTER, Grant, GrantReport, PROGRAM_HEADER, PasswordHash, Role, RoleReport, SecurityChange,
+    SecurityFileError, SecurityReport, SecurityRequest, SourceReport, hash_password, is_empty_password,
 };
 pub use server::error::RunError;
 pub use tasks::Crash;

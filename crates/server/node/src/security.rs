@@ -35,6 +35,7 @@ pub(crate) mod in_process;
 #[cfg(test)]
 mod laws;
 
+pub use audience::PROGRAM_HEADER;
 pub use file::SecurityFileError;
 pub use operators::{Grant, Role, SecurityChange, SecurityRequest};
 pub use password::{PasswordHash, hash_password, is_empty_password};

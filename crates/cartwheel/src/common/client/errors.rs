@@ -182,22 +182,12 @@ pub(super) fn may_fail_over(method: &Method, result: &Result<Response<Bytes>, No
 
 /// Returns whether a write that got this error may have been applied, if only by a node that a proxy tried earlier.
 pub fn may_be_applied(response: &Response<Bytes>) -> bool {
-    const PROXIES: [&str; 8] = [
-        "apache",
-        "awselb",
-        "caddy",
-        "cloudflare",
-        "envoy",
-        "istio",
-        "nginx",
-        "openresty",
-    ];
-
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
-    let server = header("server").unwrap_or_default().to_lowercase();
+    // A node sends no `Server` header, and Riak names MochiWeb.
+    let has_other_server = header("server").is_some_and(|server| !server.starts_with("MochiWeb"));
     let may_have_retried = match header("x-cartwheel-proxy-attempts") {
         Some(attempts) => attempts != "1",
-        None => header("via").is_some() || PROXIES.iter().any(|proxy| server.starts_with(proxy)),
+        None => header("via").is_some() || has_other_server,
     };
     may_have_retried || ErrorCode::of_response(response).may_be_done()
 }

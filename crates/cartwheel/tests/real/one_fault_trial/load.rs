@@ -99,24 +99,23 @@ impl Load {
         let client = deployment.client();
         let began = Instant::now();
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let mut python =
-            command(std::env::var_os("PYTHON").expect("PYTHON names a Python with h11 and urllib3"))
-                .arg(root.join("ci/real/one_fault_load.py"))
-                .arg(
-                    UNIX_EPOCH
-                        .elapsed()
-                        .expect("after 1970")
-                        .as_secs_f64()
-                        .to_string(),
-                )
-                .arg(deployment.authority.ca())
-                .args([USER, PASSWORD])
-                .args(&deployment.urls)
-                .env("PYTHONPATH", root.join("python/src"))
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .spawn()
-                .expect("Python");
+        let mut python = command(std::env::var_os("PYTHON").expect("PYTHON names a Python with httptools"))
+            .arg(root.join("ci/real/one_fault_load.py"))
+            .arg(
+                UNIX_EPOCH
+                    .elapsed()
+                    .expect("after 1970")
+                    .as_secs_f64()
+                    .to_string(),
+            )
+            .arg(deployment.authority.ca())
+            .args([USER, PASSWORD])
+            .args(&deployment.urls)
+            .env("PYTHONPATH", root.join("python/src"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("Python");
 
         let turns = Arc::default();
         let hurry_until = watch::Sender::new(began);

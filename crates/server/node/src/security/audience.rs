@@ -2,7 +2,7 @@
 //!
 //! A browser is such a program, and the owner of any domain can point it at 127.0.0.1 (DNS rebinding). Its
 //! pages could then read the responses. Their requests have that domain in `Host`, so without TLS the node
-//! accepts only names that it knows.
+//! accepts only names that it knows, unless the request has a header that no page can set.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,6 +13,9 @@ use http::uri::Authority;
 
 use crate::config::ConfigFile;
 use crate::config::web_origin::WebOrigin;
+
+/// Browsers do not let a page set a header whose name begins with `Sec-`.
+pub const PROGRAM_HEADER: &str = "sec-cartwheel-client";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Audience {
@@ -44,7 +47,7 @@ impl Audience {
 
     /// Returns the `Host` of a request, if a stranger may control that name. Browsers always send one.
     pub fn unknown_host(&self, headers: &HeaderMap) -> Option<String> {
-        if self.is_anybody {
+        if self.is_anybody || headers.contains_key(PROGRAM_HEADER) {
             return None;
         }
 
@@ -114,9 +117,11 @@ mod tests {
             ("127.0.0.1.elsewhere.example", false),
             ("not a name", false),
         ] {
-            let headers = HeaderMap::from_iter([(HOST, host.parse().expect("a header"))]);
+            let mut headers = HeaderMap::from_iter([(HOST, host.parse().expect("a header"))]);
             assert_eq!(audience("").unknown_host(&headers).is_none(), is_known, "{host}");
             assert_eq!(audience("insecure = true").unknown_host(&headers), None);
+            headers.insert(PROGRAM_HEADER, 1.into());
+            assert_eq!(audience("").unknown_host(&headers), None);
         }
     }
 }
