@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import multiprocessing
 import pickle
+import select
 import socket
 import threading
 import time
@@ -64,7 +65,7 @@ def test_only_the_complete_response_of_a_node_is_a_success(connect, name):
     [
         (503, b"<p>The server is overloaded. Please try again later.</p>", cartwheel.UnexpectedResponse, True),
         (308, b"", cartwheel.UnexpectedResponse, False),
-        (503, b"overload", cartwheel.Overloaded, False),
+        (503, b"overload", cartwheel.Overloaded, True),
         (400, b"Could not parse field 'a_int', value 'not_present'.\n", cartwheel.Refused, False),
     ],
 )
@@ -72,6 +73,24 @@ def test_words_within_a_text_do_not_decide_an_error(status, body, error, may_be_
     with server(lambda _: [response(status, body)]) as node, pytest.raises(error) as caught:
         cartwheel.Client(node, attempts=1).put("b", "k", "v")
     assert (type(caught.value), caught.value.may_be_done) == (error, may_be_done)
+
+
+@both_clients
+def test_a_response_can_arrive_in_any_pieces(connect, monkeypatch):
+    head = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nX-Riak-Meta-Empty:\r\nX-Riak-Meta-A: b \r\n"
+    rest = b"X-Riak-Vclock: AA==\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nw\r\n2\r\nho\r\n0\r\n\r\n"
+    with server(lambda _: [head + rest]) as node:
+        for size in (1, 7, 999):
+            monkeypatch.setattr("cartwheel._connection.CHUNK_BYTES", size)
+            found = connect(node, attempts=1).get("b", "k")
+            assert (found.value, found.context, found.contents[0].meta) == (b"who", "AA==", {"empty": "", "a": "b"})
+
+
+def test_the_client_works_without_poll(monkeypatch):
+    with server(echo) as node:
+        monkeypatch.setattr("cartwheel._waiting.select", SimpleNamespace(select=select.select))
+        client = cartwheel.Client(node, attempts=1)
+        assert [client.get("b", "x").value, client.get_many("b", ["y"])["y"].value] == [b"x", b"y"]
 
 
 @both_clients
@@ -106,7 +125,7 @@ def test_an_interrupted_call_leaves_no_response_for_the_next(monkeypatch):
         client = cartwheel.Client(node, attempts=1)
         with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
             client.get("b", "k")
-            patch.setattr("cartwheel._world._block", interrupt)
+            patch.setattr("cartwheel._world.block", interrupt)
             client.get("b", "first")
         assert client.get("b", "second").value == b"second"
 
@@ -160,7 +179,7 @@ def test_the_timeout_ends_a_lookup_and_a_handshake(connect, monkeypatch):
 @both_clients
 def test_a_transfer_that_progresses_outlasts_the_attempt_timeout(connect, monkeypatch):
     clock = itertools.count(time.monotonic())
-    monkeypatch.setattr("cartwheel._connection.time", SimpleNamespace(monotonic=lambda: next(clock)))
+    monkeypatch.setattr("cartwheel._waiting.time", SimpleNamespace(monotonic=lambda: next(clock)))
     monkeypatch.setattr("cartwheel._connection.CHUNK_BYTES", 10)
     with server(echo) as node:
         assert connect(node, timeout=9999, attempt_timeout=60, attempts=1).get("b", "k" * 999).value == b"k" * 999

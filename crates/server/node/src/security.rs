@@ -36,6 +36,7 @@ pub(crate) mod in_process;
 #[cfg(test)]
 mod laws;
 
+pub use audience::PROGRAM_HEADER;
 pub use copy::SecurityCopy;
 pub use file::SecurityFileError;
 pub use operators::{Grant, Role, SecurityChange, SecurityRequest};
