@@ -1,55 +1,76 @@
 #!/usr/bin/env python3
-"""Restarts four nodes in turn and retires one, behind the shipped files for HAProxy and nginx. No request may fail.
+"""Restarts four nodes in turn and retires one, behind the files of `cartwheel init` for HAProxy and nginx. No request
+may fail. The names are in /etc/hosts. Then balancer_failures.py takes the nodes' place.
 
 Usage: balancers.py BINARY
 """
 
 import json
-import re
 import subprocess
 import sys
 import time
 from pathlib import Path
 
-from machines import ROOT, Machine, boot
+from machines import Machine, boot
+from walkthrough import follow_init
 
 NODES = ["n1", "n2", "n3", "n4"]
 LOGIN = ". carts/login.sh"
 REQUESTS_MIN = 500
 
 
-def with_n4(file: str) -> str:
-    text = (ROOT / "deploy/balancers" / file).read_text()
-    return re.sub(r".*n3\.example.*\n", lambda line: line[0] + line[0].replace("n3", "n4"), text)
-
-
-def install(operator: Machine) -> None:
-    hosts = " ".join(f"{node}.example" for node in NODES)
-    operator.run(f"""
+def install(operator: Machine, nodes: list[str]) -> None:
+    """Installs a cluster with both balancers, and the user `shop` with the password `milk`."""
+    hosts = " ".join(f"{node}.example" for node in nodes)
+    operator.run("""
         dpkg -i cartwheel_*.deb
-        cartwheel init carts {hosts} --balancer carts.example | sed -n '/^  for /,/^  done/p' | bash -e
-    """)
-    operator.wait_for(f"{LOGIN}; [ $(cartwheel cluster status | grep -c ' ok$') = {len(NODES)} ]")
-
-    operator.write("/etc/haproxy/haproxy.cfg", with_n4("haproxy.cfg"))
-    operator.write("/etc/nginx/conf.d/cartwheel.conf", with_n4("nginx.conf"))
-    operator.run(f"""
-        {LOGIN}
-        cartwheel admin security add-user shop password=milk --from 192.0.2.10/32 --grant all --on any
         cartwheel cert authority public
         cartwheel cert node carts.example --ca public -o /etc/nginx
-        install -m 644 carts/ca/ca.pem /etc/haproxy/cartwheel-ca.pem
-        install -m 644 carts/ca/ca.pem /etc/nginx/cartwheel-ca.pem
+    """)
+    follow_init(operator, f"carts {hosts} --balancer carts.example")
+    operator.wait_for(f"{LOGIN}; [ $(cartwheel cluster status | grep -c ' ok$') = {len(nodes)} ]")
+
+    operator.run(
+        f"{LOGIN}; cartwheel admin security add-user shop password=milk --from 192.0.2.10/32 --grant all --on any"
+    )
+    for node in nodes:
+        operator.wait_for(f"curl -sf --cacert carts/ca/ca.pem -u shop:milk https://{node}.example:8443/ping")
+    wait_for_balancers(operator)
+
+
+def wait_for_balancers(operator: Machine) -> None:
+    operator.wait_for("curl -sf --cacert carts/ca/ca.pem https://carts.example:8443/ready")
+    operator.wait_for("curl -sf --cacert public/ca.pem https://carts.example/ready")
+
+
+def check_start_without_a_name(operator: Machine) -> None:
+    operator.run("""
+        systemctl stop haproxy nginx cartwheel-resolve
+        sed -i /n1.example/d /etc/hosts
+        rm /var/lib/cartwheel-resolve/* /etc/nginx/conf.d/cartwheel.conf
+        systemctl start cartwheel-resolve
         systemctl start haproxy nginx
     """)
-    for node in NODES:
-        operator.wait_for(f"curl -sf --cacert carts/ca/ca.pem -u shop:milk https://{node}.example:8443/ping")
+    wait_for_balancers(operator)
+    print("both balancers start while a name is unknown", flush=True)
+
+
+def check_failures(operator: Machine) -> None:
+    operator.write("/opt/failures.py", Path(__file__).with_name("balancer_failures.py").read_text())
+    operator.run("""
+        sed -i '/ n[0-9].example/d' /etc/hosts
+        for n in 1 2 3; do echo 127.0.0.$n n$n.example >>/etc/hosts; done
+        sed -i 's/bind :/bind 192.0.2.10:/' /etc/haproxy/haproxy.cfg
+        systemctl restart haproxy
+    """)
+    operator.wait_for("[ $(grep -c 'server 127.0.0.[123]:8443;' /etc/nginx/conf.d/cartwheel.conf) = 3 ]")
+    print(operator.run("python3 /opt/failures.py"), end="", flush=True)
 
 
 def main(binary: str) -> int:
     with boot(binary) as machines:
         operator = machines["operator"]
-        install(operator)
+        install(operator, NODES)
         # Before this, the first nodes rightly warn that the others are not running.
         journal = f"journalctl -u cartwheel --since @{int(time.time()) + 1}"
         operator.write("/opt/load.py", Path(__file__).with_name("balancer_load.py").read_text())
@@ -79,6 +100,9 @@ def main(binary: str) -> int:
         for node in NODES[:3]:
             noise = machines[node].call(f"{journal} | grep 'turned away\\|not accepted\\|refused'")[1]
             assert not noise, f"the probes or the clean stops are in the log of {node}:\n{noise}"
+
+        check_start_without_a_name(operator)
+        check_failures(operator)
     return 1 if summary["failures"] else 0
 
 

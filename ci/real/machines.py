@@ -23,6 +23,8 @@ from launcher import NodeError, wait_until
 ROOT = Path(__file__).resolve().parents[2]
 IMAGE = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "script-tools/machine"
 ADDRESSES = {"operator": "192.0.2.10"} | {f"n{number}": f"192.0.2.{number}" for number in range(1, 5)}
+# The address of the process that has booted the machines, which they ask for names that are not in /etc/hosts.
+SWITCH = "192.0.2.53"
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin", "HOME": "/root", "LANG": "C.UTF-8"}
 # Only the process that has made the namespaces sets this.
 INSIDE = "CARTWHEEL_MACHINES"
@@ -47,6 +49,7 @@ class Machine:
         lines = [f"{address} {other}.example" for other, address in ADDRESSES.items()]
         hosts = "\n".join(["127.0.0.1 localhost", *lines, f"{ADDRESSES['operator']} carts.example\n"])
         (self.root / "etc/hosts").write_text(hosts)
+        (self.root / "etc/resolv.conf").write_text(f"nameserver {SWITCH}\n")
         (self.root / "etc/hostname").write_text(name)
         (self.root / "etc/machine-id").write_text(os.urandom(16).hex() + "\n")
         shutil.copytree(folder / "ssh", self.root / "root/.ssh", dirs_exist_ok=True)
@@ -57,7 +60,12 @@ class Machine:
         host("ip", "-n", name, "link", "set", "eth0", "up")
         host("ip", "-n", name, "link", "set", "lo", "up")
 
+    def move(self, address: str) -> None:
+        host("ip", "-n", self.name, "address", "flush", "dev", "eth0")
+        host("ip", "-n", self.name, "address", "add", f"{address}/24", "dev", "eth0")
+
     def power_on(self) -> None:
+        host("ip", "link", "set", self.name, "up")
         joins = "".join(f"echo $$ >{shlex.quote(str(cgroup))}/cgroup.procs\n" for cgroup in self.cgroups)
         options = "--boot --quiet --register=no --keep-unit --console=pipe --resolv-conf=off --link-journal=no"
         network = f"--network-namespace-path=/run/netns/{self.name}"
@@ -163,6 +171,7 @@ def boot(binary: str) -> Iterator[dict[str, Machine]]:
     host("mount", "-t", "tmpfs", "-o", "size=8g", "tmpfs", disks)
     host("mount", "-t", "tmpfs", "tmpfs", "/run")
     host("ip", "link", "add", "switch", "up", "type", "bridge")
+    host("ip", "address", "add", f"{SWITCH}/24", "dev", "switch")
 
     ssh = disks / "ssh"
     ssh.mkdir(mode=0o700)

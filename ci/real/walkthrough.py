@@ -1,6 +1,6 @@
 """Runs the `shell` blocks of the manual on a machine, and compares their output with the `text` block after each.
 
-Spacing does not matter, and `...` stands for any text.
+Spacing does not matter, and `...` stands for any text. Also runs the commands that `cartwheel init` prints.
 """
 
 import re
@@ -33,6 +33,19 @@ def count_commands(page: str) -> int:
 def matches(quoted: str, output: str) -> bool:
     parts = "".join(quoted.split()).split("...")
     return re.fullmatch(".*".join(map(re.escape, parts)), "".join(output.split())) is not None
+
+
+def follow_init(machine: Machine, arguments: str, before: str = "") -> None:
+    """Runs `cartwheel init` and the commands that it prints, after the commands `before`."""
+    printed = machine.run(f"cartwheel init {arguments}")
+    assert "warning" not in printed, printed
+    commands = [line for line in printed.splitlines() if line.startswith("  ")]
+    # The reader sees a member join before staging that, and a cluster form before asking for its status.
+    patient = [
+        re.sub(r"cartwheel cluster (join|status)", rf"sleep {READING_SECONDS}; \g<0>", line) for line in commands
+    ]
+    machine.run("\n".join([before, *patient]))
+    print(f"followed init {arguments}", flush=True)
 
 
 def follow(machine: Machine, page: str, heading: str = "", before: str = "") -> None:

@@ -11,6 +11,16 @@ fn main() -> io::Result<()> {
     for (link, target) in [
         ("configuration.md", "../../docs/operate/configuration.md"),
         ("alerts.yaml", "../../deploy/prometheus/alerts.yaml"),
+        ("haproxy.cfg", "../../deploy/balancers/haproxy.cfg"),
+        ("nginx.conf", "../../deploy/balancers/nginx.conf"),
+        (
+            "cartwheel-resolve.sh",
+            "../../deploy/balancers/cartwheel-resolve.sh",
+        ),
+        (
+            "cartwheel-resolve.service",
+            "../../deploy/balancers/cartwheel-resolve.service",
+        ),
     ] {
         fs::write(out.join(link), read_linked(link, target)?)?;
     }

@@ -2,11 +2,15 @@
 //!
 //! The folder is the only state: its nodes are the folders in `nodes`, and its users the certificates.
 
+mod balancers;
 mod certificates;
+mod change_ca;
 mod changes;
 mod host;
 mod next_steps;
 mod nodes;
+mod probe;
+mod server_lines;
 mod templates;
 
 use std::path::{Path, PathBuf};
@@ -15,7 +19,8 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use cartwheel_core::membership::FOUNDERS_MIN;
 use cartwheel_node::Settings;
 
-use self::certificates::Signer;
+use self::balancers::Balancer;
+use self::certificates::{CA, Signer};
 use self::changes::Changes;
 use self::host::Host;
 use self::nodes::Node;
@@ -30,6 +35,8 @@ Examples:
   cartwheel init carts --replace n2.example n4.example     n4 in place of n2
   cartwheel init carts --remove n4.example                 after n4 has left
   cartwheel init carts --renew                             new certificates for nodes and users
+  cartwheel init carts --renew --balancer carts.example    the same, and a load balancer
+  cartwheel init carts --change-ca add                     the first step to a new authority
 
 Exit status: 0 if the files were written, 2 if not.";
 
@@ -40,12 +47,12 @@ const PARTITIONS_PER_HOST: usize = 20;
 const PARTITIONS_MIN: usize = 64;
 
 #[derive(clap::Args)]
-#[command(group = clap::ArgGroup::new("change").args(["join", "replace", "remove", "renew"]))]
+#[command(group = clap::ArgGroup::new("change").args(["join", "replace", "remove", "renew", "change_ca"]))]
 pub struct Args {
     /// Folder for the files. Only you can read them.
     dir: PathBuf,
     /// Host name or IP address of each machine, at which nodes and clients reach it.
-    #[arg(value_name = "HOST", required_unless_present_any = ["remove", "renew"])]
+    #[arg(value_name = "HOST", required_unless_present_any = ["remove", "renew", "change_ca"])]
     hosts: Vec<Host>,
 
     /// Name of the cluster. Defaults to the name of DIR.
@@ -54,8 +61,8 @@ pub struct Args {
     /// Number of partitions, which can never change. Defaults to enough for twice as many hosts.
     #[arg(long, value_name = "N", conflicts_with = "change")]
     partitions: Option<u32>,
-    /// Host name or IP address of a load balancer, to add to the nodes' certificates (can be repeated).
-    #[arg(long = "balancer", value_name = "HOST", conflicts_with = "remove")]
+    /// Host name or IP address of a load balancer, to write its files and add it to the nodes' certificates (can be repeated).
+    #[arg(long = "balancer", value_name = "HOST", conflicts_with_all = ["remove", "change_ca"])]
     balancers: Vec<Host>,
     /// Validity of the certificates of nodes and users, in days.
     #[arg(long, default_value_t = CERTIFICATE_DAYS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=36_500))]
@@ -67,7 +74,7 @@ pub struct Args {
     /// Write the folder for a new node, which replaces this one.
     #[arg(long, value_name = "OLD_HOST", help_heading = "An existing cluster")]
     replace: Option<Host>,
-    /// Take a node that has left out of the login, the backup job and Prometheus's targets.
+    /// Take a node that has left out of the login, the backup job, Prometheus's targets and the balancers.
     #[arg(
         long,
         value_name = "OLD_HOST",
@@ -78,11 +85,21 @@ pub struct Args {
     /// Renew all certificates in DIR, except the authority's.
     #[arg(long, conflicts_with = "hosts", help_heading = "An existing cluster")]
     renew: bool,
+    /// Take one of the three steps that replace the authority. Each prints what to install before the next.
+    #[arg(
+        long,
+        value_name = "STEP",
+        conflicts_with = "hosts",
+        help_heading = "An existing cluster"
+    )]
+    change_ca: Option<change_ca::Step>,
 }
 
 pub fn run(args: &Args) -> CommandResult {
     keep_new_files_private();
-    let next_steps = if args.renew {
+    let next_steps = if let Some(step) = args.change_ca {
+        change_ca::run(&args.dir, step, args.days)
+    } else if args.renew {
         renew(args)
     } else if args.join || args.replace.is_some() || args.remove.is_some() {
         change_nodes(args)
@@ -112,8 +129,12 @@ fn create(args: &Args) -> Result<String> {
         authority.certificate.clone(),
         args.days,
     );
-    let balancers: Vec<String> = args.balancers.iter().map(Host::to_string).collect();
     let mut changes = Changes::new(dir);
+    let balancers = balancers::at(dir, &args.balancers, &nodes);
+    for balancer in &balancers {
+        balancer.add_missing(&mut changes, &authority.certificate, &nodes)?;
+    }
+
     changes.add_pair("ca/ca", authority);
     for node in &nodes {
         changes.add(
@@ -121,7 +142,7 @@ fn create(args: &Args) -> Result<String> {
             node.configuration(&template, &nodes)?,
         );
         changes.add(node.folder().join("security.toml"), templates::SECURITY);
-        signer.add_node(&mut changes, node, &balancers)?;
+        signer.add_node(&mut changes, node, &balancers::certified_names(&args.balancers))?;
     }
 
     for (folder, user) in [
@@ -145,13 +166,15 @@ fn create(args: &Args) -> Result<String> {
             "with {hosts}, requests fail while one is down; three can do without any one of them"
         ));
     }
-    Ok(next_steps::after_create(dir, &cluster, &nodes))
+    Ok(next_steps::after_create(dir, &cluster, &nodes, &balancers))
 }
 
 fn check_is_unused(dir: &Path) -> Result<()> {
     let path = shell_path(dir);
     if dir.join(nodes::FOLDER).exists() {
-        bail!("{path} has a cluster already; to change it, use --join, --replace, --remove or --renew");
+        bail!(
+            "{path} has a cluster already; to change it, use --join, --replace, --remove, --renew or --change-ca"
+        );
     }
     let is_unused = !dir.exists() || dir.read_dir().is_ok_and(|mut entries| entries.next().is_none());
     ensure!(
@@ -212,14 +235,33 @@ fn change_nodes(args: &Args) -> Result<String> {
     for (path, text) in templates::lists(dir, &members)? {
         changes.replace(path, text);
     }
+
+    let balancers = known_balancers(args, &existing)?;
+    for balancer in &balancers {
+        balancer.relist(&mut changes, &existing, &added, old.as_ref())?;
+        balancer.add_missing(&mut changes, &read(&dir.join(CA))?, &members)?;
+    }
     let previous = changes.apply()?;
     Ok(next_steps::after_change(
         dir,
         &added,
         &relisted,
         old.as_ref(),
+        &balancers,
         previous.as_deref(),
     ))
+}
+
+/// Returns the balancers that all `nodes` are certified for, and warns of any other in the arguments.
+fn known_balancers(args: &Args, nodes: &[Node]) -> Result<Vec<Balancer>> {
+    let hosts = balancers::read_hosts(&args.dir, nodes)?;
+    for host in args.balancers.iter().filter(|host| !hosts.contains(host)) {
+        warn(&format!(
+            "only the new nodes' certificates name {host}; to use it, run `cartwheel init {} --renew --balancer {host}`",
+            shell_path(&args.dir)
+        ));
+    }
+    Ok(balancers::at(&args.dir, &hosts, nodes))
 }
 
 /// Lists all nodes in the configuration of each founder whose list is too short for the cluster to grow.
@@ -266,24 +308,33 @@ fn add_node(changes: &mut Changes, args: &Args, node: &Node, model: &Node, membe
         read(&folder.join("security.toml"))?,
     );
 
-    let mut balancers = certificates::shared_hosts(&args.dir, model)?;
-    balancers.extend(args.balancers.iter().map(Host::to_string));
-    Signer::open(&args.dir, args.days)?.add_node(changes, node, &balancers)
+    let mut shared = certificates::shared_hosts(&args.dir, model)?;
+    shared.extend(balancers::certified_names(&args.balancers));
+    Signer::open(&args.dir, args.days)?.add_node(changes, node, &shared)
 }
 
 fn renew(args: &Args) -> Result<String> {
     let dir = &args.dir;
     let nodes = nodes::read_all(dir)?;
     certificates::check_authority(dir, &nodes)?;
-    let balancers: Vec<String> = args.balancers.iter().map(Host::to_string).collect();
+    let hosts = [balancers::read_hosts(dir, &nodes)?, args.balancers.clone()].concat();
 
     let mut changes = Changes::new(dir);
-    let renewed = Signer::open(dir, args.days)?.renew_all(&mut changes, dir, &balancers)?;
+    let renewed =
+        Signer::open(dir, args.days)?.renew_all(&mut changes, &balancers::certified_names(&hosts))?;
+    let mut new_balancers = Vec::new();
+    for balancer in balancers::at(dir, &hosts, &nodes) {
+        if balancer.add_missing(&mut changes, &read(&dir.join(CA))?, &nodes)? {
+            new_balancers.push(balancer);
+        }
+    }
+
     let previous = changes.apply()?;
     Ok(next_steps::after_renewal(
         dir,
         &nodes,
         &renewed,
+        &new_balancers,
         previous.as_deref(),
     ))
 }

@@ -24,6 +24,10 @@ fn run_in(dir: &Path, line: &str, status: i32) -> String {
     output_of(cartwheel().current_dir(dir).args(line.split(' ')), status)
 }
 
+fn text_of(path: &Path) -> String {
+    fs::read_to_string(path).expect("it exists")
+}
+
 /// Returns all files below `dir`, and asserts that only their owner can read them.
 fn private_files(dir: &Path) -> BTreeMap<PathBuf, String> {
     let mut files = BTreeMap::new();
@@ -66,6 +70,7 @@ fn a_refusal_names_its_cause_and_writes_nothing() {
             "init carts --replace a.example x.example y.example",
             "takes one new host",
         ),
+        ("init carts --change-ca switch", "--change-ca add"),
     ] {
         let error = run_in(dir.path(), line, 2);
         assert!(error.contains(words), "{line}: {error}");
@@ -172,11 +177,154 @@ fn changes_keep_edits_and_lose_no_file() {
     }
 }
 
-/// Linux has all of 127.0.0.0/8, so the node can have the usual ports.
+#[test]
+fn the_balancers_files_are_the_shipped_examples() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let init = "init carts n1.example n2.example n3.example --balancer carts.example";
+    run_in(dir.path(), init, 0);
+
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/balancers");
+    let written = dir.path().join("carts/balancers/carts.example");
+    for (example, file) in [
+        (examples.join("haproxy.cfg"), "haproxy/haproxy.cfg"),
+        (examples.join("nginx.conf"), "nginx/cartwheel.conf"),
+        (
+            examples.join("cartwheel-resolve.sh"),
+            "nginx/cartwheel-resolve.sh",
+        ),
+        (dir.path().join("carts/ca/ca.pem"), "haproxy/cartwheel-ca.pem"),
+        (dir.path().join("carts/ca/ca.pem"), "nginx/cartwheel-ca.pem"),
+    ] {
+        assert_eq!(text_of(&written.join(file)), text_of(&example), "{file}");
+    }
+}
+
+#[test]
+fn a_balancer_follows_the_members_and_keeps_its_edits() {
+    let dir = tempfile::tempdir().expect("a directory");
+    run_in(dir.path(), "init carts a.example aa.example b.example", 0);
+    let steps = run_in(dir.path(), "init carts --renew --balancer 192.0.2.9", 0);
+    assert!(steps.contains("reload-or-restart haproxy"), "{steps}");
+
+    let folder = dir.path().join("carts/balancers/192.0.2.9");
+    let haproxy = folder.join("haproxy/haproxy.cfg");
+    let nginx = folder.join("nginx/cartwheel.conf");
+    assert!(text_of(&nginx).contains("proxy_ssl_name ip-192-0-2-9;"));
+    let edited = text_of(&haproxy).replace(" a.example:8443", " a.example:8443 weight 7");
+    fs::write(&haproxy, format!("# ours\n{edited}")).expect("written");
+
+    run_in(dir.path(), "init carts --replace a.example 2001:db8::1", 0);
+    run_in(dir.path(), "init carts --join c.example", 0);
+    run_in(dir.path(), "init carts --remove b.example", 0);
+    let text = text_of(&haproxy);
+    let mut servers = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("    server ")));
+    servers.retain(|line| line.contains(":8443") && line.contains("backup"));
+    assert_eq!(
+        servers,
+        [
+            "ip-2001-db8-0-0-0-0-0-1:libc [2001:db8::1]:8443 weight 7 backup init-addr libc,none",
+            "aa:libc aa.example:8443 backup init-addr libc,none",
+            "c:libc c.example:8443 backup init-addr libc,none",
+        ]
+    );
+    assert!(text.starts_with("# ours\n"), "{text}");
+    assert_eq!(text.matches("\n    server ").count(), 12, "{text}");
+    assert_eq!(text_of(&nginx).matches("server c.example:8443").count(), 2);
+    assert_eq!(
+        fs::read_dir(dir.path().join("carts/balancers"))
+            .expect("a folder")
+            .count(),
+        1
+    );
+
+    fs::write(&haproxy, "all ours").expect("written");
+    fs::remove_dir_all(folder.join("nginx")).expect("removed");
+    let steps = run_in(dir.path(), "init carts --join d.example", 0);
+    assert!(
+        steps.contains("haproxy.cfg was not changed") && !steps.contains("nginx"),
+        "{steps}"
+    );
+    assert_eq!(text_of(&haproxy), "all ours");
+}
+
+/// The node runs from a copy of its folder, which lags until the test installs a step.
+#[cfg(target_os = "linux")]
+#[test]
+fn the_authority_changes_in_order_and_only_after_the_nodes_have_the_last_step() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let host = format!("127.{high}.{low}.8");
+    let shell = |line: &str| output_of(Command::new("sh").current_dir(dir.path()).args(["-c", line]), 0);
+    run_in(dir.path(), &format!("init carts {host} --balancer lb.example"), 0);
+    run_in(dir.path(), "cert client shop --ca carts/ca -o carts/shop", 0);
+    shell("cp carts/ca/ca.pem carts/shop; chmod -R go= carts; mkdir installed");
+    let install = || shell(&format!("cp carts/nodes/{host}/* installed"));
+    install();
+    let _node = start_node(&dir, "installed", &host);
+
+    let folder = dir.path().join("carts");
+    let old = text_of(&folder.join("ca/ca.pem"));
+    let take = |step: &str, status| run_in(dir.path(), &format!("init carts --change-ca {step}"), status);
+    let changes_nothing = |step: &str, status, words: &str| {
+        let before = private_files(&folder);
+        let output = take(step, status);
+        assert!(output.contains(words), "{step}: {output}");
+        assert!(private_files(&folder) == before, "{step}");
+    };
+    let authorities = || {
+        let mut copies = private_files(&folder);
+        copies.retain(|path, _| {
+            path.to_string_lossy().ends_with("ca.pem") && !path.starts_with(folder.join("previous"))
+        });
+        let text = text_of(&folder.join("ca/ca.pem"));
+        assert_eq!(Vec::from_iter(copies.into_values()), vec![text.clone(); 8]);
+        (text.matches("BEGIN").count(), text.contains(&old))
+    };
+    let lagging = format!("not in use at {host};");
+
+    assert!(take("add", 0).contains("root@lb.example:/etc/haproxy"));
+    assert_eq!(authorities(), (2, true));
+    changes_nothing("add", 0, "rsync");
+    changes_nothing("drop", 2, "first run");
+    changes_nothing("switch", 2, &lagging);
+
+    install();
+    let steps = take("switch", 0);
+    assert!(
+        steps.contains("Give carts/shop/shop.pem") && !steps.contains("warning"),
+        "{steps}"
+    );
+    changes_nothing("switch", 0, "rsync");
+    changes_nothing("add", 2, "under way");
+    changes_nothing("drop", 2, &lagging);
+
+    install();
+    assert!(!take("drop", 0).contains("warning"));
+    assert_eq!(authorities(), (1, false));
+    changes_nothing("drop", 0, "rsync");
+    assert!(run_in(dir.path(), "init carts --renew", 0).contains("Renewed 5 certificates"));
+}
+
+/// Runs the node in `folder` until it serves. Linux has all of 127.0.0.0/8, so it can have the usual ports.
+#[cfg(target_os = "linux")]
+fn start_node(dir: &tempfile::TempDir, folder: &str, host: &str) -> crate::cluster::Node {
+    let mut node = crate::cluster::Node::new(dir, folder);
+    node.http = format!("{host}:8098").parse().expect("an address");
+    let mut serve = cartwheel();
+    serve
+        .env("CARTWHEEL_SET_DATA", "data")
+        .env("CARTWHEEL_SET_FOUNDING_WAIT_MS", "0");
+    node.spawn_with(serve);
+    crate::cluster::wait_until("it serves", || {
+        crate::http::get(node.http, "/ready").is_ok_and(|ready| ready.status == 200)
+    });
+    node
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn a_cluster_is_secure_from_its_first_start_and_notices_expiring_users() {
-    use crate::cluster::{Node, command, wait_until};
+    use crate::cluster::command;
     use crate::http::get;
 
     let dir = tempfile::tempdir().expect("a directory");
@@ -184,16 +332,7 @@ fn a_cluster_is_secure_from_its_first_start_and_notices_expiring_users() {
     let host = format!("127.{high}.{low}.7");
     run_in(dir.path(), &format!("init it's {host} --days 20"), 0);
 
-    let mut node = Node::new(&dir, &format!("it's/nodes/{host}"));
-    node.http = format!("{host}:8098").parse().expect("an address");
-    let mut serve = cartwheel();
-    serve
-        .env("CARTWHEEL_SET_DATA", "data")
-        .env("CARTWHEEL_SET_FOUNDING_WAIT_MS", "0");
-    node.spawn_with(serve);
-    wait_until("it serves", || {
-        get(node.http, "/ready").is_ok_and(|ready| ready.status == 200)
-    });
+    let node = start_node(&dir, &format!("it's/nodes/{host}"), &host);
     assert_eq!(get(node.http, "/buckets/b/keys/k").expect("answered").status, 426);
 
     let as_admin = |line: &str, status| {

@@ -12,7 +12,8 @@ use super::read;
 use crate::common::backup_folder::subfolders;
 use crate::operate::cert::Authority;
 
-const AUTHORITY_FOLDER: &str = "ca";
+pub const CA: &str = "ca/ca.pem";
+pub const CA_KEY: &str = "ca/ca.key";
 
 pub struct Signer {
     authority: Authority,
@@ -34,10 +35,9 @@ impl Signer {
     }
 
     pub fn open(dir: &Path, days: u32) -> Result<Self> {
-        let folder = dir.join(AUTHORITY_FOLDER);
         Ok(Self::new(
-            Authority::open(&folder)?,
-            read(&folder.join("ca.pem"))?,
+            Authority::open(&dir.join("ca"))?,
+            read(&dir.join(CA))?,
             days,
         ))
     }
@@ -58,10 +58,11 @@ impl Signer {
         Ok(())
     }
 
-    /// Replaces each certificate in `dir` that has its key beside it, and returns their paths within `dir`.
-    pub fn renew_all(&self, changes: &mut Changes, dir: &Path, balancers: &[String]) -> Result<Vec<PathBuf>> {
+    /// Replaces each certificate of [`find_all`], and returns their paths.
+    pub fn renew_all(&self, changes: &mut Changes, balancers: &[String]) -> Result<Vec<PathBuf>> {
+        let dir = changes.dir().to_owned();
         let mut renewed = Vec::new();
-        for certificate in find_certificates(dir, Path::new(""))? {
+        for certificate in find_all(&dir)? {
             let Subject { name, mut hosts } = Subject::read(&dir.join(&certificate))?;
             if certificate.starts_with(nodes::FOLDER) {
                 hosts = union(hosts, balancers);
@@ -80,13 +81,14 @@ impl Signer {
 /// Fails unless the folder's authority has issued the certificate of each node, which would otherwise reject new
 /// ones.
 pub fn check_authority(dir: &Path, nodes: &[Node]) -> Result<()> {
+    let authorities = read(&dir.join(CA))?;
     for node in nodes {
-        let certificate = node.folder().join("node.pem");
+        let certificate = dir.join(node.folder()).join("node.pem");
         ensure!(
-            is_own(dir, &certificate)?,
+            is_issued(&certificate, &authorities)?,
             "no authority in ca/ca.pem has issued {}; put the old `ca` back, or see \"Change the CA\" in \
              docs/operate/security.md",
-            dir.join(certificate).display()
+            certificate.display()
         );
     }
     Ok(())
@@ -108,40 +110,48 @@ fn union(mut hosts: Vec<String>, more: &[String]) -> Vec<String> {
     hosts
 }
 
-/// Returns the paths, relative to `dir`, of the certificates in and below `folder` that the authority has issued.
-fn find_certificates(dir: &Path, folder: &Path) -> Result<Vec<PathBuf>> {
+/// Returns the paths, relative to `dir`, of the certificates that its authorities have issued, and that have
+/// their key beside them.
+pub fn find_all(dir: &Path) -> Result<Vec<PathBuf>> {
+    let authorities = read(&dir.join(CA))?;
+    let mut found = Vec::new();
+    for file in find_files(dir, Path::new(""))? {
+        let path = dir.join(&file);
+        let has_key = file.extension().is_some_and(|end| end == "pem") && path.with_extension("key").exists();
+        if has_key && is_issued(&path, &authorities)? {
+            found.push(file);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the paths, relative to `dir`, of the current entries in and below `folder`.
+pub fn find_files(dir: &Path, folder: &Path) -> Result<Vec<PathBuf>> {
     let path = dir.join(folder);
     let mut found = Vec::new();
     for entry in path
         .read_dir()
         .map_err(|error| anyhow!("{}: {error}", path.display()))?
     {
-        let file = folder.join(entry?.file_name());
-        let has_key = file.extension().is_some_and(|end| end == "pem")
-            && dir.join(&file).with_extension("key").exists();
-        if has_key && is_own(dir, &file)? {
-            found.push(file);
-        }
+        found.push(folder.join(entry?.file_name()));
     }
     found.sort();
 
     for inner in subfolders(&path)? {
         let inner = folder.join(inner.file_name().unwrap_or_default());
         if inner != Path::new(changes::PREVIOUS) && !changes::is_staging(&inner) {
-            found.extend(find_certificates(dir, &inner)?);
+            found.extend(find_files(dir, &inner)?);
         }
     }
     Ok(found)
 }
 
-/// Returns whether one of the authorities in `ca.pem` has issued `file`. The folder may also have authorities, and
-/// a balancer's public certificate.
-fn is_own(dir: &Path, file: &Path) -> Result<bool> {
-    let path = dir.join(file);
-    let der = read_der(&path)?;
-    let (_, certificate) = x509_parser::parse_x509_certificate(&der).map_err(|_| no_certificate(&path))?;
+/// Returns whether one of the `authorities` has issued the file to a node or a user. The folder may also have
+/// authorities, and a balancer's public certificate.
+pub fn is_issued(path: &Path, authorities: &str) -> Result<bool> {
+    let der = read_der(path)?;
+    let (_, certificate) = x509_parser::parse_x509_certificate(&der).map_err(|_| no_certificate(path))?;
 
-    let authorities = read(&dir.join(AUTHORITY_FOLDER).join("ca.pem"))?;
     let mut authorities = x509_parser::pem::Pem::iter_from_buffer(authorities.as_bytes()).flatten();
     let is_issued = authorities.any(|pem| {
         pem.parse_x509()

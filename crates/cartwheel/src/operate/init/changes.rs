@@ -35,6 +35,10 @@ impl Changes {
         }
     }
 
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     pub fn add(&mut self, path: impl AsRef<Path>, text: impl Into<String>) {
         self.written.push((path.as_ref().to_owned(), text.into()));
     }

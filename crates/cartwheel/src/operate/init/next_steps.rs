@@ -2,10 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use super::balancers::{self, Balancer, Program};
+use super::change_ca::Step;
+use super::host::Host;
 use super::nodes::{self, Node};
 use crate::common::output::{counted, shell_path};
 
-pub fn after_create(dir: &Path, cluster: &str, nodes: &[Node]) -> String {
+pub fn after_create(dir: &Path, cluster: &str, nodes: &[Node], balancers: &[Balancer]) -> String {
     let path = shell_path(dir);
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     format!(
@@ -21,12 +24,13 @@ pub fn after_create(dir: &Path, cluster: &str, nodes: &[Node]) -> String {
          Log in, and see that the cluster has formed:\n\
          \x20 . {login}\n\
          \x20 cartwheel cluster status\n\
-         \n\
+         {balancers}\n\
          docs/operate/three-machines.md explains these steps.",
         names = names.join(", "),
         install = install_nodes(dir, nodes),
         jobs = copy_jobs(dir),
         login = login(dir),
+        balancers = install_balancers(dir, balancers),
     )
 }
 
@@ -35,6 +39,7 @@ pub fn after_change(
     added: &[Node],
     relisted: &[(Node, PathBuf)],
     old: Option<&Node>,
+    balancers: &[Balancer],
     previous: Option<&Path>,
 ) -> String {
     let mut text = String::new();
@@ -54,7 +59,7 @@ pub fn after_change(
         );
     }
     for (node, file) in relisted {
-        let remote = remote(std::slice::from_ref(node)).replace("$host", &node.host.to_string());
+        let remote = remote_at(&node.host);
         text += &format!(
             "\nList them at {}, unless it is gone for good. It needs no restart:\n  \
              rsync -a --chown=cartwheel: {} {remote}:/etc/cartwheel/node.toml\n",
@@ -85,43 +90,139 @@ pub fn after_change(
     }
     text += "  cartwheel cluster commit\n  cartwheel cluster transfers --watch\n";
 
-    text + &format!(
-        "\nUpdate the backup job, Prometheus and your login, and then your clients or load balancer:\n{}  . {}",
+    text += &format!(
+        "\nUpdate the backup job, Prometheus and your login, and then any clients that list the nodes:\n{}  . {}\n",
         copy_jobs(dir),
         login(dir)
+    );
+    text += &install_balancers(dir, balancers);
+    text.trim_end().to_owned()
+}
+
+pub fn after_renewal(
+    dir: &Path,
+    nodes: &[Node],
+    renewed: &[PathBuf],
+    new_balancers: &[Balancer],
+    previous: Option<&Path>,
+) -> String {
+    format!(
+        "Renewed {}.\n{}\nInstall them. No node needs a restart:\n{}{}\n{}",
+        counted(renewed.len(), "certificate"),
+        moved_to(previous),
+        install_certificates(dir, nodes, &["node.pem", "node.key"]),
+        install_balancers(dir, new_balancers),
+        hand_out(dir, renewed)
     )
 }
 
-pub fn after_renewal(dir: &Path, nodes: &[Node], renewed: &[PathBuf], previous: Option<&Path>) -> String {
-    let mut text = format!(
-        "Renewed {}.\n{}",
-        counted(renewed.len(), "certificate"),
-        moved_to(previous)
+/// `certificates` has those of all nodes and users in the folder.
+pub fn after_ca_step(
+    dir: &Path,
+    step: Step,
+    nodes: &[Node],
+    balancers: &[Balancer],
+    certificates: &[PathBuf],
+    previous: Option<&Path>,
+) -> String {
+    let command = format!("cartwheel init {} --change-ca", shell_path(dir));
+    let give_ca = format!(
+        "Give {} to every application, and to anyone else who has a copy.",
+        shell_path(&dir.join(super::CA))
     );
-    let remote = remote(nodes);
-    let from = shell_path(&dir.join(nodes::FOLDER));
-    text += &format!(
-        "\nInstall them. Nothing needs a restart:\n{}{}",
-        for_each_host(
-            nodes,
-            &[format!(
-                "rsync -a --chown=cartwheel: {from}/$host/node.pem {from}/$host/node.key {remote}:/etc/cartwheel"
-            )]
+    let (state, last_words) = match step {
+        Step::Add => (
+            "Step 1 of 3: the folder trusts the old and the new authority.",
+            format!("{give_ca}\nWhen all have it, run `{command} switch`."),
         ),
-        copy_jobs(dir)
-    );
+        Step::Switch => (
+            "Step 2 of 3: the folder's certificates are from the new authority.",
+            format!(
+                "{}\nWhen all have theirs, run `{command} drop`.",
+                hand_out(dir, certificates)
+            ),
+        ),
+        Step::Drop => (
+            "Step 3 of 3: the folder trusts only the authority that signs its certificates.",
+            give_ca,
+        ),
+    };
 
-    let own = [nodes::FOLDER, "admin", "backup", "prometheus"];
-    for path in renewed
-        .iter()
-        .filter(|path| !own.iter().any(|folder| path.starts_with(folder)))
-    {
-        text += &format!(
-            "\nGive {} and its key to their user.",
-            shell_path(&dir.join(path))
-        );
+    // Each step copies all files, so that a node that has missed one catches up.
+    let mut text = format!(
+        "{state}\n{}\nInstall the files. No node needs a restart:\n{}",
+        moved_to(previous),
+        install_certificates(dir, nodes, &["ca.pem", "node.pem", "node.key"])
+    );
+    if step != Step::Switch {
+        for balancer in balancers {
+            let file = shell_path(&dir.join(balancer.folder()).join(balancers::CA_FILE));
+            let program = balancer.program.name();
+            text += &format!(
+                "\nIf {host} runs {program}:\n  rsync {file} {}:/etc/{program}\n  \
+                 ssh root@{host} systemctl try-reload-or-restart {program}\n",
+                remote_at(&balancer.host),
+                host = balancer.host
+            );
+        }
     }
-    text + "\nRenew any user's certificate outside this folder with `cartwheel cert client`."
+    format!("{text}\n{last_words}")
+}
+
+fn install_certificates(dir: &Path, nodes: &[Node], files: &[&str]) -> String {
+    let from = shell_path(&dir.join(nodes::FOLDER));
+    let files: Vec<String> = files.iter().map(|file| format!("{from}/$host/{file}")).collect();
+    let copy = format!(
+        "rsync -ac --chown=cartwheel: {} {}:/etc/cartwheel",
+        files.join(" "),
+        remote(nodes)
+    );
+    // Prometheus before 2.42 keeps its old certificate, and a reload skips a job whose settings are unchanged.
+    format!(
+        "{}{}  systemctl try-restart prometheus\n",
+        for_each_host(nodes, &[copy]),
+        copy_jobs(dir)
+    )
+}
+
+/// Names those of the `certificates` that no printed command installs.
+fn hand_out(dir: &Path, certificates: &[PathBuf]) -> String {
+    let own = [nodes::FOLDER, "admin", "backup", "prometheus"];
+    let mut text = String::new();
+    for path in certificates {
+        if !own.iter().any(|folder| path.starts_with(folder)) {
+            text += &format!(
+                "Give {} and its key to their user.\n",
+                shell_path(&dir.join(path))
+            );
+        }
+    }
+    text + "Renew any user's certificate outside this folder with `cartwheel cert client`."
+}
+
+fn install_balancers(dir: &Path, balancers: &[Balancer]) -> String {
+    let mut text = String::new();
+    for balancer in balancers {
+        let host = &balancer.host;
+        let program = balancer.program.name();
+        let from = shell_path(&dir.join(balancer.folder()).join(""));
+        let copy = format!("  rsync -rbc {from} {}:/etc/{program}\n", remote_at(host));
+
+        text += &match balancer.program {
+            Program::Haproxy => format!("\nIf {host} runs haproxy:\n{copy}"),
+            Program::Nginx => format!(
+                "\nIf {host} runs nginx, and has its own certificate in /etc/nginx/{}.pem and .key:\n{copy}  \
+                 ssh root@{host} systemctl enable /etc/nginx/cartwheel-resolve.service\n  \
+                 ssh root@{host} systemctl restart cartwheel-resolve\n",
+                balancers::dns_name(host)
+            ),
+        };
+        text += &format!("  ssh root@{host} systemctl reload-or-restart {program}\n");
+    }
+    if !balancers.is_empty() {
+        text += "A file that is replaced there is kept with a ~ after its name.\n";
+    }
+    text
 }
 
 fn moved_to(previous: Option<&Path>) -> String {
@@ -149,6 +250,14 @@ fn remote(nodes: &[Node]) -> &'static str {
         "\"root@[$host]\""
     } else {
         "root@$host"
+    }
+}
+
+fn remote_at(host: &Host) -> String {
+    if host.is_ipv6() {
+        format!("\"root@[{host}]\"")
+    } else {
+        format!("root@{host}")
     }
 }
 

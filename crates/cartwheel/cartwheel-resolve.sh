@@ -1,0 +1,1 @@
+../../deploy/balancers/cartwheel-resolve.sh

@@ -1,0 +1,90 @@
+//! Asks the running nodes whether a step of a change of the authority has reached them.
+
+use std::io::{self, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use anyhow::Result;
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{
+    AlertDescription, CertificateError, ClientConfig, ClientConnection, RootCertStore, StreamOwned,
+};
+
+use super::nodes::Node;
+use crate::common::output::warn;
+use crate::operate::cert::Pair;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// With a pause between them, these cover the two seconds that a node needs to notice new files.
+const ATTEMPTS: u32 = 4;
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Returns the hosts of the nodes that do not accept `login`, or whose certificate is not from one of the
+/// `authorities`. Warns of each node that it cannot ask.
+pub fn find_outdated(nodes: &[Node], authorities: &str, login: &Pair) -> Result<Vec<String>> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten());
+    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_client_auth_cert(
+            vec![CertificateDer::from_pem_slice(login.certificate.as_bytes())?],
+            PrivateKeyDer::from_pem_slice(login.key.as_bytes())?,
+        )?;
+    let config = Arc::new(config);
+
+    let mut remaining = nodes.to_vec();
+    for attempt in 0..ATTEMPTS {
+        if attempt > 0 && !remaining.is_empty() {
+            thread::sleep(PAUSE);
+        }
+        for node in std::mem::take(&mut remaining) {
+            match request(&node, config.clone()) {
+                Ok(()) => {}
+                Err(error) if is_about_authority(&error) => remaining.push(node),
+                Err(error) => warn(&format!(
+                    "{} was not checked: {error}; it must get its files before it serves again",
+                    node.host
+                )),
+            }
+        }
+    }
+    Ok(remaining.iter().map(|node| node.host.to_string()).collect())
+}
+
+/// Waits for a response, because a TLS 1.3 server rejects a certificate only after the handshake.
+fn request(node: &Node, config: Arc<ClientConfig>) -> io::Result<()> {
+    let host = node.host.to_string();
+    let socket = connect(&host, node.ports.https)?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+
+    let name = ServerName::try_from(host).map_err(io::Error::other)?;
+    let mut stream = StreamOwned::new(
+        ClientConnection::new(config, name).map_err(io::Error::other)?,
+        socket,
+    );
+    stream.write_all(b"GET /health HTTP/1.0\r\n\r\n")?;
+    stream.read_exact(&mut [0])
+}
+
+fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let mut connected = Err(io::ErrorKind::NotFound.into());
+    for address in (host, port).to_socket_addrs()? {
+        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, TIMEOUT));
+    }
+    connected
+}
+
+fn is_about_authority(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|inner| inner.downcast_ref()),
+        Some(
+            rustls::Error::AlertReceived(AlertDescription::UnknownCA)
+                | rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)
+        )
+    )
+}
