@@ -43,6 +43,13 @@ def wait_for_balancers(operator: Machine) -> None:
     operator.wait_for("curl -sf --cacert public/ca.pem https://carts.example/ready")
 
 
+def check_removal(operator: Machine) -> None:
+    operator.run("""
+        bash -ec "$(cartwheel init carts --remove n4.example | grep '^  .*root@carts.example')"
+        [ -z "$(grep -h 'n4.example\\|192.0.2.4:' /etc/haproxy/haproxy.cfg /etc/nginx/conf.d/cartwheel.conf)" ]
+    """)
+
+
 def check_start_without_a_name(operator: Machine) -> None:
     operator.run("""
         systemctl stop haproxy nginx cartwheel-resolve
@@ -101,6 +108,7 @@ def main(binary: str) -> int:
             noise = machines[node].call(f"{journal} | grep 'turned away\\|not accepted\\|refused'")[1]
             assert not noise, f"the probes or the clean stops are in the log of {node}:\n{noise}"
 
+        check_removal(operator)
         check_start_without_a_name(operator)
         check_failures(operator)
     return 1 if summary["failures"] else 0

@@ -126,6 +126,17 @@ def move(machines: dict[str, Machine], addresses: dict[str, str], shop: Shop) ->
         shop.check(f"{node} has a new address")
 
 
+def check_missed_job(operator: Machine, step: str) -> None:
+    """Takes a step's file away from Prometheus, for which the next step must wait."""
+    file, following = {"add": ("ca.pem", "switch"), "switch": ("prometheus.pem", "drop")}[step]
+    path = f"/etc/prometheus/cartwheel/{file}"
+    operator.run(f"cp {path} installed.pem; cp {path}~ {path}")
+    status, output = operator.call(f"cartwheel init carts --change-ca {following}")
+    operator.run(f"cp installed.pem {path}")
+    assert status == 2, output
+    assert f"not in use at {path};" in output, output
+
+
 def change_ca(machines: dict[str, Machine], shop: Shop) -> None:
     operator = machines["operator"]
     old = operator.run("sed -n 3p carts/ca/ca.pem").strip()
@@ -137,6 +148,8 @@ def change_ca(machines: dict[str, Machine], shop: Shop) -> None:
         follow_init(operator, f"carts --change-ca {step}")
         shop.fetch(*(f"carts/{file}" for file in files))
         shop.check(f"--change-ca {step}")
+        if step != "drop":
+            check_missed_job(operator, step)
 
     for machine in machines.values():
         assert not machine.call(f"grep -rlsF -e {old} --include '*.pem' /etc")[1], f"{machine.name} has the old CA"

@@ -20,6 +20,12 @@ use crate::operate::cert::{AUTHORITY_DAYS, Authority, Pair};
 
 const OLD: &str = "ca/old.pem";
 const NEXT_KEY: &str = "ca/next.key";
+/// Where the printed commands put the CA files and the certificates of the backup job and of Prometheus.
+const JOBS_CA: [&str; 2] = ["/etc/cartwheel/ca.pem", "/etc/prometheus/cartwheel/ca.pem"];
+const JOBS_CERTIFICATES: [&str; 2] = [
+    "/etc/cartwheel/backup.pem",
+    "/etc/prometheus/cartwheel/prometheus.pem",
+];
 const PEM_END: &str = "-----END CERTIFICATE-----";
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -107,7 +113,16 @@ impl Change<'_> {
             key: read(&self.dir.join(NEXT_KEY))?,
         };
         let authority = Authority::of_pair(&new)?;
-        self.check_nodes(&self.ca, &authority, "add")?;
+        let mut outdated = self.find_outdated_nodes(&self.ca, &authority)?;
+
+        let old = read(&self.dir.join(OLD))?;
+        let lacks_new = |text: String| overlap(&text, &old) && !overlap(&without(&text, &old), &self.ca);
+        for file in JOBS_CA {
+            if read(Path::new(file)).is_ok_and(lacks_new) {
+                outdated.push(file.to_owned());
+            }
+        }
+        self.check_is_installed(&outdated, "add")?;
 
         Signer::new(authority, new.certificate, self.days).renew_all(&mut self.changes, &[])?;
         self.changes.replace(CA_KEY, new.key);
@@ -126,8 +141,15 @@ impl Change<'_> {
                 shell_path(self.dir)
             );
         }
+
         let new = without(&self.ca, &old);
-        self.check_nodes(&new, &Authority::open(&self.dir.join("ca"))?, "switch")?;
+        let mut outdated = self.find_outdated_nodes(&new, &Authority::open(&self.dir.join("ca"))?)?;
+        for file in JOBS_CERTIFICATES {
+            if certificates::is_issued(Path::new(file), &old).unwrap_or(false) {
+                outdated.push(file.to_owned());
+            }
+        }
+        self.check_is_installed(&outdated, "switch")?;
 
         for (path, text) in self.copies(&old)? {
             self.changes.replace(path, without(&text, &old));
@@ -136,9 +158,12 @@ impl Change<'_> {
         Ok(new)
     }
 
-    /// Fails if a running node lacks the files of the `last` step.
-    fn check_nodes(&self, trusted: &str, new: &Authority, last: &str) -> Result<()> {
-        let outdated = probe::find_outdated(&self.nodes, trusted, &new.sign("admin", None, self.days)?)?;
+    fn find_outdated_nodes(&self, trusted: &str, new: &Authority) -> Result<Vec<String>> {
+        probe::find_outdated(&self.nodes, trusted, &new.sign("admin", None, self.days)?)
+    }
+
+    /// Fails if any host or file is `outdated`, which means that it has missed the `last` step.
+    fn check_is_installed(&self, outdated: &[String], last: &str) -> Result<()> {
         ensure!(
             outdated.is_empty(),
             "nothing was changed, because the files of the last step are not in use at {}; \

@@ -142,10 +142,7 @@ pub fn after_ca_step(
                 hand_out(dir, certificates)
             ),
         ),
-        Step::Drop => (
-            "Step 3 of 3: the folder trusts only the authority that signs its certificates.",
-            give_ca,
-        ),
+        Step::Drop => ("Step 3 of 3: the folder trusts no old authority.", give_ca),
     };
 
     // Each step copies all files, so that a node that has missed one catches up.
