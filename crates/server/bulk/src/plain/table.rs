@@ -163,7 +163,7 @@ impl Table {
             );
         }
 
-        let is_unquoted_null = |(column, cell)| cell == r"\N" && !csv.is_quoted(column);
+        let is_unquoted_null = |(column, cell)| cell == r"\N" && !csv.has_quoted_cell(column);
         if self.doubts.nulls && !self.is_export && csv.fields().enumerate().any(is_unquoted_null) {
             let format = if self.dialect.quote.is_some() {
                 "csv"
@@ -278,7 +278,7 @@ impl Table {
                 continue;
             }
 
-            let (text, kind) = if Some(field) == self.options.null() && !self.csv.is_quoted(index) {
+            let (text, kind) = if Some(field) == self.options.null() && !self.csv.has_quoted_cell(index) {
                 ("null".to_owned(), Kind::Json)
             } else if let Some(format) = self.options.format.filter(|format| format.has_escapes()) {
                 let text = String::from_utf8(backslashes::unescape(field, format));
