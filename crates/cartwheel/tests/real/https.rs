@@ -104,7 +104,7 @@ pub fn client_tls_config(authority: &Authority, node: &Node) -> String {
 }
 
 /// The path of a certificate and its key, without the extensions.
-pub struct Identity(PathBuf);
+pub struct Identity(pub PathBuf);
 
 /// Returns the host name of the node `name`. Only a test with its own name server can resolve it.
 pub fn host_of(name: &str) -> String {

@@ -80,3 +80,4 @@ mod systemd;
 mod tls;
 mod too_old_peer;
 mod types;
+mod withdrawal;

@@ -35,7 +35,7 @@ fn node_with_users(dir: &TempDir, authority: &Authority) -> (Node, SocketAddr) {
 }
 
 /// Connects in the same way as Riak's clients: sends STARTTLS, and then starts TLS on the same socket.
-fn connect_with_tls(pb: SocketAddr, tls: &Tls) -> Client {
+pub fn connect_with_tls(pb: SocketAddr, tls: &Tls) -> Client {
     let mut plain = std::net::TcpStream::connect(pb).expect("connected");
     plain
         .set_read_timeout(Some(crate::cluster::WAIT_MAX))
@@ -47,7 +47,7 @@ fn connect_with_tls(pb: SocketAddr, tls: &Tls) -> Client {
     Client::over(tls.connect_over(plain, pb.ip()))
 }
 
-fn log_in(client: &mut Client, user: &str, password: &str) -> Result<u8, String> {
+pub fn log_in(client: &mut Client, user: &str, password: &str) -> Result<u8, String> {
     let [user, password] = [user, password].map(|text| Bytes::copy_from_slice(text.as_bytes()));
     client.send(&RpbAuthReq { user, password }).expect("sent");
     let frame = client

@@ -1,5 +1,6 @@
 //! Code shared by the HTTP and protocol buffers servers: connections, and the channel to the server task.
 
+pub(crate) mod access_watch;
 pub(crate) mod admission;
 pub(crate) mod api;
 pub(crate) mod connection;

@@ -2,6 +2,7 @@
 //! see `admin`).
 
 mod admin;
+mod admission;
 mod backups;
 mod body;
 mod data;
@@ -253,6 +254,7 @@ impl ClientApi {
             Err(denial) => return (self.deny(origin, &denial).into(), ConnectionState::Pending),
         };
         permit.set_state(ConnectionState::Busy);
+        client.watch.on_request(&principal);
 
         let response = match self.run_request(head, body, &principal, client).await {
             Ok(response) => response,

@@ -83,6 +83,6 @@ pub use telemetry::machine::MemoryReport;
 pub use telemetry::panics::log_panics;
 pub use telemetry::rejections::RejectionReport;
 pub use tls::{
-    ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateReport, Stream, TlsFileError,
-    hosts_of, tls_cause,
+    ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateId, CertificateReport,
+    Revocation, Stream, TlsFileError, hosts_of, tls_cause,
 };

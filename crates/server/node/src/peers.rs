@@ -17,6 +17,7 @@ pub(crate) mod releases;
 mod roster;
 pub(crate) mod saved_cluster;
 mod timeouts;
+mod trust;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -25,7 +26,7 @@ use std::sync::atomic::Ordering;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Cluster, Contact, MemberStatus, base_name};
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{MembershipMessage, Message};
 use cartwheel_link::Priority;
 use tokio::sync::mpsc;
 
@@ -39,6 +40,7 @@ use crate::config::addresses::Addresses;
 use crate::config::endpoint::Endpoint;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{Clock, Resolver};
+use crate::security::without_users;
 use crate::tasks::{Supervisor, Task};
 
 /// Another node, and the tasks that send messages to it and read its clock.
@@ -200,6 +202,7 @@ impl Peers {
     /// Makes future handshakes check callers against `cluster`.
     pub fn on_cluster_saved(&self, cluster: &Arc<Cluster>) {
         self.credentials.saved_cluster.replace(Arc::clone(cluster));
+        self.credentials.withdrawals.set_cluster(Arc::clone(cluster));
     }
 
     /// Disconnects from a member that has left or been removed. If that node reconnects, it is told its
@@ -216,7 +219,14 @@ impl Peers {
         }
     }
 
-    pub fn send(&self, node: NodeId, message: Message, priority: Priority) {
+    pub fn send(&self, node: NodeId, mut message: Message, priority: Priority) {
+        // A former member needs the state to learn its status, but must not get the password hashes in it.
+        if let Message::Membership(MembershipMessage::State { cluster, .. }) = &mut message
+            && cluster.is_gone(node)
+            && self.credentials.tls.has_tls()
+        {
+            *cluster = Arc::new(without_users(cluster));
+        }
         if let Some(link) = self.links.get(&node) {
             link.peer.send(message, priority);
         }
@@ -320,6 +330,7 @@ mod tests {
 
     fn caller(name: &str) -> Caller {
         Caller {
+            trust: crate::tls::PeerTrust::Full,
             name: name.to_owned(),
             address: "peer=127.0.0.1:9".to_owned(),
             boot: None,

@@ -49,4 +49,4 @@ pub(crate) use policy::{Scope, means_any_type};
 pub(crate) use reauthorization::Reauthorization;
 pub(crate) use required_permissions::Action;
 pub(crate) use safeguards::{Ports, Safeguards};
-pub(crate) use shared::{SharedPolicy, saved_setting};
+pub(crate) use shared::{SharedPolicy, saved_setting, without_users};

@@ -1,5 +1,6 @@
 //! `cartwheel admin security` manages users, groups, sources and permissions.
 
+mod certificates;
 mod tables;
 
 use std::path::PathBuf;
@@ -8,7 +9,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use cartwheel_node::{Role, SecurityChange, SecurityReport, SecurityRequest};
 
-use self::tables::{grants, group_table, source_table, user_table, with_name};
+use self::tables::{grants, group_table, revocation_table, source_table, user_table, with_name};
 use super::{add_user, arguments};
 use crate::common::client::Client;
 use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input};
@@ -52,8 +53,12 @@ enum Command {
     Status,
     /// Add a user (options: `password=PASSWORD`, `groups=GROUP[,GROUP]`).
     AddUser(add_user::Args),
-    /// Change a user. Omitted options are left unchanged.
+    /// Change a user. Omitted options are left unchanged, and a password replaces all others at once.
     AlterUser(UserArgs),
+    /// Give a user a second password. Both are valid until `retire-password`.
+    AddPassword(UserArgs),
+    /// Drop the older of a user's two passwords.
+    RetirePassword(NameArgs),
     /// Delete a user and its permissions.
     DelUser(NameArgs),
     /// Show a user and its groups.
@@ -102,6 +107,12 @@ enum Command {
     },
     /// Show the inherited, dedicated and cumulative permissions of a user or group.
     PrintGrants(NameArgs),
+    /// Make all nodes refuse a user's or a node's certificate, and close its connections.
+    RevokeCertificate(certificates::Args),
+    /// Undo `revoke-certificate`, given the same arguments.
+    UnrevokeCertificate(certificates::Args),
+    /// Show what `revoke-certificate` has revoked.
+    PrintRevocations,
 }
 
 #[derive(clap::Args)]
@@ -138,6 +149,7 @@ impl UserArgs {
 pub async fn run(Args { mut command, force }: Args, client: &Client) -> Result<ExitCode> {
     // Not left to clap, whose error would repeat a misplaced password.
     if let Command::DelUser(args)
+    | Command::RetirePassword(args)
     | Command::PrintUser(args)
     | Command::DelGroup(args)
     | Command::PrintGroup(args)
@@ -152,6 +164,7 @@ pub async fn run(Args { mut command, force }: Args, client: &Client) -> Result<E
     let request = match &command {
         Command::Enable => return enable(force, client).await,
         Command::AddUser(args) => return add_user::run(args, force, client).await,
+        Command::RevokeCertificate(args) => return certificates::revoke(args, force, client).await,
         other => change_of(other),
     };
 
@@ -179,6 +192,11 @@ fn change_of(command: &Command) -> Result<Option<SecurityRequest>> {
     Ok(Some(match command {
         Command::Disable => SecurityRequest::Disable {},
         Command::AlterUser(args) => SecurityRequest::AlterUser(args.role()?),
+        Command::AddPassword(args) => SecurityRequest::AddPassword(args.role()?),
+        Command::RetirePassword(args) => SecurityRequest::RetirePassword(named(args)),
+        Command::UnrevokeCertificate(args) => SecurityRequest::UnrevokeCertificate {
+            revocation: args.revocation()?,
+        },
         Command::DelUser(args) => SecurityRequest::DelUser(named(args)),
         Command::AddGroup(args) => SecurityRequest::AddGroup(group(args)?),
         Command::AlterGroup(args) => SecurityRequest::AlterGroup(group(args)?),
@@ -237,6 +255,7 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
             [] => return print_refusal(&format!("Group not recognized: {name}")),
             groups => print_line(&group_table(groups)),
         },
+        Command::PrintRevocations => print_line(&revocation_table(&report.revocations)),
         Command::PrintSources => print_line(&source_table(report)),
         Command::PrintGrants(NameArgs { name }) => {
             if name != "all" && !users.iter().chain(groups).any(|role| role.name == name) {

@@ -250,7 +250,7 @@ impl ChangeReport {
     }
 
     /// Rejects a field that does not apply to this kind of change, or is too long.
-    fn check_fields(&self) -> Result<(), AdminError> {
+    pub(crate) fn check_fields(&self) -> Result<(), AdminError> {
         let has_share = matches!(self.change, ChangeKind::Join | ChangeKind::Set);
         let is_replace = self.change == ChangeKind::Replace;
 

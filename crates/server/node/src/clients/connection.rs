@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use tokio::time::timeout;
 
+use crate::clients::access_watch::AccessWatch;
 use crate::clients::admission::ResponseMemory;
 use crate::clients::api::ClientApi;
 use crate::clients::write_timeout::WriteTimeout;
@@ -23,6 +24,7 @@ pub(crate) struct ClientConnection {
     pub permit: Arc<ConnectionPermit>,
     pub memory: Arc<ResponseMemory>,
     pub stop: StopSignal,
+    pub watch: Arc<AccessWatch>,
 }
 
 #[derive(Debug)]
@@ -58,8 +60,9 @@ impl ClientConnection {
         };
 
         match result {
-            Ok(Ok((stream, proof))) => {
+            Ok(Ok((stream, proof, certificate))) => {
                 self.origin.proof = proof;
+                self.watch.on_handshake(self.origin.clone(), certificate);
                 Ok(stream)
             }
             Ok(Err(why)) if why.is_hang_up() => Err(ConnectionEnd::Broken(why.to_string())),

@@ -115,6 +115,7 @@ impl ClientApi {
             ("GET", "cluster/plan") => json(&self.change_plan(AdminOp::Plan).await?),
             ("POST", "cluster/stage") => {
                 let change = parse(bodies, head, body).await?;
+                self.admit_applicant(&change).await?;
                 json(&self.change_plan(OperatorOp::Stage(change)).await?)
             }
             ("POST", "cluster/clear") => json(&self.change(AdminOp::Clear).await?),
@@ -170,8 +171,9 @@ impl ClientApi {
             return Err(AdminError::invalid("password: an empty password is not allowed"));
         }
 
-        self.change(OperatorOp::Security(change, self.gate.safeguards()))
-            .await?;
+        let mut safeguards = self.gate.safeguards();
+        safeguards.certificates = self.certificates.of_nodes(&self.node);
+        self.change(OperatorOp::Security(change, safeguards)).await?;
         json(&serde_json::json!({}))
     }
 

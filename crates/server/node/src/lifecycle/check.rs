@@ -37,7 +37,7 @@ pub fn check(settings: &Settings) -> Result<Vec<String>, StartError> {
 fn check_security(settings: &Settings) -> Result<Vec<String>, StartError> {
     let file = &settings.file;
     exposure::check_peer_port(file)?;
-    let (Certificates { peers, clients }, gate) = open_security(settings)?;
+    let (Certificates { peers, clients, .. }, gate) = open_security(settings)?;
     exposure::check_client_ports(file, &gate)?;
     if let Some(problem) = peers.problem() {
         return Err(StartError::Tls(problem));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, Semaphore};
 
+use crate::clients::access_watch::AccessWatch;
 use crate::clients::admission::ResponseMemory;
 use crate::clients::api::ClientApi;
 use crate::clients::connection::ClientConnection;
@@ -21,6 +22,15 @@ pub(crate) enum Protocol {
     Http,
     /// Clients request TLS with a message.
     ProtocolBuffers,
+}
+
+impl Protocol {
+    async fn serve(self, stream: ClientSocket, client: ClientConnection, tls: Transport) {
+        match self {
+            Self::Http => http::serve(stream, client, &tls).await,
+            Self::ProtocolBuffers => pb::serve(Box::new(stream), client, &tls).await,
+        }
+    }
 }
 
 pub(crate) struct ClientPort {
@@ -74,9 +84,11 @@ impl ClientPort {
                 drop(slot);
 
                 let stream = ClientSocket::new(stream, accepted_at);
+                let watch = Arc::<AccessWatch>::default();
                 let client = ClientConnection {
                     memory: ResponseMemory::new(&api.bodies.budget),
-                    api,
+                    api: Arc::clone(&api),
+                    watch: Arc::clone(&watch),
                     from,
                     origin: Origin {
                         address: from.ip(),
@@ -86,9 +98,11 @@ impl ClientPort {
                     permit: Arc::new(permit),
                     stop,
                 };
-                match protocol {
-                    Protocol::Http => http::serve(stream, client, &tls).await,
-                    Protocol::ProtocolBuffers => pb::serve(Box::new(stream), client, &tls).await,
+                // Without TLS, a client has neither a certificate nor a login.
+                if tls.has_tls() {
+                    watch.run(&api, from, protocol.serve(stream, client, tls)).await;
+                } else {
+                    protocol.serve(stream, client, tls).await;
                 }
             });
         }

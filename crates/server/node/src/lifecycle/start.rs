@@ -46,7 +46,7 @@ use crate::surveys::SURVEYS_MAX;
 use crate::tasks::{Supervisor, Task};
 use crate::telemetry::counters::CounterHistory;
 use crate::telemetry::slow_requests::SlowRequests;
-use crate::tls::{Certificates, Transport};
+use crate::tls::{Certificates, Transport, Withdrawals};
 use crate::util::connection_limiter::ConnectionLimiter;
 use crate::util::stop::StopSignal;
 
@@ -159,8 +159,11 @@ impl Parts {
         let (completion_sender, completions) = mpsc::unbounded_channel();
         let (boot, store) = data_directory::open(settings, completion_sender)?;
         gate.shared.marker.load(&settings.file.data);
+        if let Some(cluster) = &boot.cluster {
+            tls.withdrawals.set_cluster(Arc::clone(cluster));
+        }
 
-        let credentials = Arc::new(credentials(settings, &boot, tls.peers.clone()));
+        let credentials = Arc::new(credentials(settings, &boot, tls));
         let (client_calls, calls) = ClientCall::channel(settings.core.requests_max);
         let (peer_inputs, messages) = mpsc::channel(MESSAGES_MAX);
         let peers = Peers::of(
@@ -332,14 +335,23 @@ async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSi
 pub(super) fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError> {
     let file = &settings.file;
     let peers = Transport::for_peers(file.tls.as_ref(), base_name(&file.node)).map_err(StartError::Tls)?;
-    let clients = Transport::for_clients(file.client_tls.as_ref()).map_err(StartError::ClientTls)?;
+    let withdrawals = Withdrawals::default();
+    let clients =
+        Transport::for_clients(file.client_tls.as_ref(), &withdrawals).map_err(StartError::ClientTls)?;
     let mut gate = Gate::open(file.security.as_deref()).map_err(StartError::Security)?;
     gate.audience = Audience::of(file);
     gate.ports = Ports::of(file);
-    Ok((Certificates { peers, clients }, gate))
+    Ok((
+        Certificates {
+            peers,
+            clients,
+            withdrawals,
+        },
+        gate,
+    ))
 }
 
-fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials {
+fn credentials(settings: &Settings, boot: &Boot, tls: &Certificates) -> Credentials {
     Credentials {
         cluster: settings.file.cluster.clone(),
         node: settings.file.node.clone(),
@@ -351,7 +363,8 @@ fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials 
         }),
         release: Some(RELEASE),
         saved_cluster: SavedCluster::new(boot.cluster.clone()),
-        tls,
+        tls: tls.peers.clone(),
+        withdrawals: tls.withdrawals.clone(),
         ..Credentials::default()
     }
 }

@@ -335,6 +335,7 @@ impl<'a> Session<'a> {
 
         match result {
             Ok(login) => {
+                self.client.watch.on_login(login.clone());
                 self.user = Some(login);
                 out.send_bare(code::AUTH_RESP);
                 Ok(NextAction::Request)

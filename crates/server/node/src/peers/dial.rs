@@ -16,19 +16,25 @@ use crate::peers::outgoing::Peer;
 use crate::peers::timeouts::{timeout_error, with_timeout};
 use crate::planted_bugs::PlantedBug;
 use crate::runtime;
-use crate::tls::Stream;
+use crate::tls::{PeerTrust, Stream, Verified};
 
 pub(crate) type Connection = (
     FrameReader<tokio::io::ReadHalf<Stream>>,
     tokio::io::WriteHalf<Stream>,
 );
 
+pub(crate) struct Dialed {
+    pub connection: Connection,
+    pub certificate: Option<Verified>,
+    pub trust: PeerTrust,
+}
+
 /// Connects to `peer`. At each address, the handshake verifies that the right node answered.
 pub(crate) async fn connect(
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
-) -> Result<Connection, HandshakeError> {
+) -> Result<Dialed, HandshakeError> {
     let attempt = |address| connect_to(address, peer, credentials, intent);
     if intent == Intent::Inquiry
         && peer.is_connected()
@@ -44,7 +50,7 @@ pub(crate) async fn connect(
 
     let Candidates { all, trusted } = peer.addresses.candidates().await.map_err(FrameError::Io)?;
     match cartwheel_dial::first_success(all, attempt).await {
-        Ok((_, connection)) => Ok(connection),
+        Ok((_, dialed)) => Ok(dialed),
         Err(failures) => Err(most_telling(failures, &trusted)),
     }
 }
@@ -82,7 +88,7 @@ async fn connect_to(
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
-) -> Result<Connection, HandshakeError> {
+) -> Result<Dialed, HandshakeError> {
     let stream = with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address))
         .await
         .map_err(HandshakeError::Connect)?;
@@ -90,11 +96,19 @@ async fn connect_to(
     runtime::limit_unsent(&stream, cartwheel_link::UNSENT_BYTES_MAX);
 
     let handshake = async {
-        let stream = credentials
+        let (stream, certificate) = credentials
             .tls
             .connect(stream, &peer.name)
             .await
             .map_err(HandshakeError::Tls)?;
+        let trust = match &certificate {
+            Some(certificate) => credentials
+                .withdrawals
+                .check_peer(&certificate.proof, &peer.name)
+                .map_err(HandshakeError::Withdrawn)?,
+            None => PeerTrust::Full,
+        };
+
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
         credentials
@@ -103,7 +117,11 @@ async fn connect_to(
         if intent == Intent::Messages {
             peer.addresses.set_last_reached(address);
         }
-        Ok((reader, writer))
+        Ok(Dialed {
+            connection: (reader, writer),
+            certificate,
+            trust,
+        })
     };
     timeout(HANDSHAKE_TIMEOUT, handshake)
         .await

@@ -19,7 +19,7 @@ use crate::peers::frame::{self, FrameError, FrameReader};
 use crate::peers::namesakes::Namesakes;
 use crate::peers::releases::{OldPeers, RELEASE, TooOld};
 use crate::peers::saved_cluster::SavedCluster;
-use crate::tls::{Proof, TlsError, Transport, is_hang_up};
+use crate::tls::{PeerTrust, Proof, TlsError, Transport, Withdrawal, Withdrawals, is_hang_up};
 use crate::util::connection_limiter::EVICTED;
 
 /// The first bytes of the protocol. HTTP and other protocols never start with them.
@@ -90,6 +90,7 @@ pub(crate) struct Caller {
     pub release: Option<String>,
     pub intent: Intent,
     pub callee: Callee,
+    pub trust: PeerTrust,
 }
 
 /// The callee's response: either the negotiated version or a refusal.
@@ -167,6 +168,8 @@ pub(crate) enum HandshakeError {
     SpeaksTls,
     #[error("TLS: {0}")]
     Tls(TlsError),
+    #[error(transparent)]
+    Withdrawn(Withdrawal),
     #[error("handshake cannot be decoded: {0}")]
     Decode(#[from] prost::DecodeError),
     #[error("handshake timed out")]
@@ -189,6 +192,8 @@ pub(crate) enum HandshakeError {
     /// cluster.
     #[error("closed: the peer was silent, changed its address, or left the cluster")]
     Abandoned,
+    #[error("closed: its certificate is no longer trusted")]
+    NoLongerTrusted,
     #[error("closed: the peer is not acknowledging messages")]
     Stalled,
     #[error("speaks peer protocol version {0}, which was not offered")]
@@ -216,6 +221,8 @@ pub(crate) enum Rejection {
     InvalidName { caller: String, node: String },
     #[error("the caller has no certificate for {caller:?}, but claims to be {caller:?}")]
     UnprovenName { caller: String },
+    #[error(transparent)]
+    Withdrawn(#[from] Withdrawal),
     #[error(
         "another process runs as {caller:?} and is connected here; a copy of its data must not run beside it"
     )]
@@ -261,6 +268,7 @@ pub(crate) struct Credentials {
     pub namesakes: Namesakes,
     pub old_peers: OldPeers,
     pub tls: Transport,
+    pub withdrawals: Withdrawals,
 }
 
 impl Credentials {
@@ -323,8 +331,8 @@ impl Credentials {
         writer: &mut (impl AsyncWrite + Unpin),
     ) -> Result<Caller, HandshakeError> {
         let hello: Hello = receive(reader).await?;
-        let callee = match self.admit(&hello, proof) {
-            Ok(callee) => callee,
+        let (callee, trust) = match self.admit(&hello, proof) {
+            Ok(admitted) => admitted,
             Err(rejection) => {
                 send(writer, &Answer::refusing(&rejection, None)).await?;
                 return Err(HandshakeError::Refused(rejection));
@@ -363,11 +371,12 @@ impl Credentials {
             release: hello.release,
             intent,
             callee,
+            trust,
         })
     }
 
-    /// Returns whether the caller has reached the generation it asked for.
-    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<Callee, Rejection> {
+    /// Returns whether the caller has reached the generation it asked for, and how far it is trusted.
+    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<(Callee, PeerTrust), Rejection> {
         let Self {
             cluster, node, shape, ..
         } = self;
@@ -409,7 +418,11 @@ impl Credentials {
         }
         self.check_cluster_id(hello)?;
         self.check_release(hello)?;
-        Ok(callee)
+        Ok(match self.withdrawals.check_caller(proof, &hello.node)? {
+            PeerTrust::Full => (callee, PeerTrust::Full),
+            // Only gossip and pings reach another generation.
+            PeerTrust::Retired => (Callee::OtherGeneration, PeerTrust::Retired),
+        })
     }
 
     fn check_release(&self, hello: &Hello) -> Result<(), Rejection> {
@@ -535,6 +548,7 @@ mod tests {
             };
             let (here, there) = handshake(&caller, "n2", &credentials("shop", "n2")).await;
             let caller = Caller {
+                trust: PeerTrust::Full,
                 name: "n1".to_owned(),
                 address: "peer=n1".to_owned(),
                 boot,
@@ -688,6 +702,8 @@ mod tests {
         let n1 = credentials("shop", "n1");
         let n2 = credentials("shop", "n2");
         let certificate = |names: &[&str]| Proof::Certificate {
+            key: String::new(),
+            valid_from: 0,
             expires: i64::MAX,
             common_name: Some("n1".to_owned()),
             names: names.iter().copied().map(str::to_owned).collect(),

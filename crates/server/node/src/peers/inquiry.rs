@@ -158,7 +158,9 @@ async fn exchange(
     credentials: &Credentials,
     question: &Question,
 ) -> Result<(Reply, Measurement), HandshakeError> {
-    let (mut reader, mut writer) = dial::connect(peer, credentials, Intent::Inquiry).await?;
+    let (mut reader, mut writer) = dial::connect(peer, credentials, Intent::Inquiry)
+        .await?
+        .connection;
     reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
 
     // The measurement starts after the handshake, whose round trips would add to its error.

@@ -23,9 +23,11 @@ use crate::peers::inquiry::{self, INQUIRY_TIMEOUT, InquiryError, Responder};
 use crate::peers::releases::{TooOld, shows_old_release};
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::peers::timeouts::write;
+use crate::peers::trust::while_trusted;
 use crate::runtime::Clock;
 use crate::tasks::Connections;
 use crate::telemetry::rejections::Rejections;
+use crate::tls::{PeerTrust, Verified};
 use crate::util::connection_limiter::{ConnectionLimiter, ConnectionPermit, ConnectionState};
 
 /// Each peer needs one connection.
@@ -124,7 +126,7 @@ async fn serve_peer(
     if let Err(HandshakeError::CallerNameInUse { node, .. }) = &result {
         drop(inbox.peer_inputs.send(PeerInput::Contested { node: *node }).await);
     }
-    let (caller, connection) = result?;
+    let (caller, connection, certificate) = result?;
 
     if caller.intent == Intent::Inquiry {
         answer_inquiry(&caller, connection, inbox).await;
@@ -148,12 +150,23 @@ async fn serve_peer(
         caller: caller.clone(),
         ip: address.ip(),
     };
-    let ended = match inbox.peer_inputs.send(call).await {
-        Ok(()) => read_messages(connection, &caller, connected.as_ref(), inbox, unknown_permit).await,
-        Err(_) => Ok(End::Stopping),
+    let reading = {
+        let caller = caller.clone();
+        let inbox = inbox.clone();
+        async move {
+            match inbox.peer_inputs.send(call).await {
+                Ok(()) => {
+                    read_messages(connection, &caller, connected.as_ref(), &inbox, unknown_permit).await
+                }
+                Err(_) => Ok(End::Stopping),
+            }
+        }
     };
+    let withdrawals = &inbox.credentials.withdrawals;
+    let ended = while_trusted(certificate, withdrawals, &peer, caller.trust, reading).await;
 
-    let reason = match ended {
+    let reason = match ended.unwrap_or(Ok(End::Withdrawn)) {
+        Ok(End::Withdrawn) => "its certificate is no longer trusted".to_owned(),
         Ok(End::Closed) => "closed".to_owned(),
         Ok(End::Stopping) => "this node is stopping".to_owned(),
         Ok(End::TooOld) => {
@@ -170,7 +183,7 @@ async fn serve_peer(
 /// Failures are not logged here, because the caller reports them to whoever asked.
 async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) {
     let node = NodeId::from_name(&caller.name);
-    let is_known = inbox.roster.knows(node);
+    let is_known = inbox.roster.knows(node) && caller.trust == PeerTrust::Full;
     let answer = inquiry::answer(connection, |question| async move {
         if !is_known {
             return Err(InquiryError::UnknownCaller);
@@ -183,9 +196,12 @@ async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) 
     drop(timeout(INQUIRY_TIMEOUT, answer).await);
 }
 
-async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<(Caller, Connection), HandshakeError> {
+async fn handshake(
+    stream: TcpStream,
+    inbox: &Inbox,
+) -> Result<(Caller, Connection, Option<Verified>), HandshakeError> {
     stream.set_nodelay(true).map_err(FrameError::Io)?;
-    let (stream, proof) = inbox
+    let (stream, proof, certificate) = inbox
         .credentials
         .tls
         .accept(stream)
@@ -195,7 +211,7 @@ async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<(Caller, Connecti
     let (reader, mut writer) = tokio::io::split(stream);
     let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
     let caller = inbox.credentials.answer(&proof, &mut reader, &mut writer).await?;
-    Ok((caller, (reader, writer)))
+    Ok((caller, (reader, writer), certificate))
 }
 
 /// Why a link has ended without an error.
@@ -203,6 +219,7 @@ enum End {
     Closed,
     Stopping,
     TooOld,
+    Withdrawn,
 }
 
 /// Reads messages until the connection ends, and returns why it did.

@@ -23,11 +23,12 @@ use tokio::time::sleep_until;
 use crate::config::endpoint::Endpoint;
 use crate::peers::address_book::AddressBook;
 use crate::peers::common_settings::CommonSettings;
-use crate::peers::dial::{self, Connection};
+use crate::peers::dial::{self, Connection, Dialed};
 use crate::peers::frame::FrameError;
 use crate::peers::handshake::{Credentials, HandshakeError, Intent};
 use crate::peers::listener::PeerInput;
 use crate::peers::timeouts::write;
+use crate::peers::trust::while_trusted;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{self, Clock};
 use crate::telemetry::clock_offset::ClockReport;
@@ -273,7 +274,11 @@ pub(crate) async fn run(
         peer.wait_until_connection_is_due().await;
         peer.with_sender(Sender::on_connecting);
         let reason = match dial::connect(&peer, &credentials, Intent::Messages).await {
-            Ok(connection) => {
+            Ok(Dialed {
+                connection,
+                certificate,
+                trust,
+            }) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
                 *peer.failure.lock() = None;
@@ -282,7 +287,14 @@ pub(crate) async fn run(
                 peer.report_attempt(&peer_inputs).await;
                 // The peer's clock may have changed while it was away.
                 peer.doubt_clock();
-                use_connection(&peer, connection, &peer_inputs).await
+                let sending = {
+                    let peer = Arc::clone(&peer);
+                    let peer_inputs = peer_inputs.clone();
+                    async move { use_connection(&peer, connection, &peer_inputs).await }
+                };
+                while_trusted(certificate, &credentials.withdrawals, &peer.name, trust, sending)
+                    .await
+                    .unwrap_or(HandshakeError::NoLongerTrusted)
             }
             Err(error) => error,
         };

@@ -34,6 +34,8 @@ struct UserEntry {
     name: String,
     #[serde(default, deserialize_with = "deserialize_hash")]
     password: Option<String>,
+    #[serde(default, deserialize_with = "deserialize_hash")]
+    new_password: Option<String>,
     #[serde(default)]
     groups: BTreeSet<String>,
 }
@@ -98,6 +100,8 @@ pub enum SecurityFileError {
     NoClientCa(String),
     #[error("user {0:?} logs in with a password, but has none; add one from `cartwheel security hash`")]
     NoPassword(String),
+    #[error("user {0:?} has a `new_password`, but no `password`; rename it to `password`")]
+    OnlyNewPassword(String),
 }
 
 /// Why a name cannot be given to a new user or group. `kind` says which of the two.
@@ -133,11 +137,7 @@ pub(crate) fn check_logins(policy: &Policy, tls: Option<&ClientTls>) -> Result<(
         return Err(SecurityFileError::Ineffective(mistake));
     }
     for (name, user) in &policy.users {
-        if user
-            .password
-            .as_ref()
-            .is_some_and(PasswordHash::is_of_empty_password)
-        {
+        if user.passwords().any(PasswordHash::is_of_empty_password) {
             return Err(SecurityFileError::Password {
                 user: name.clone(),
                 error: HashError::Empty,
@@ -197,16 +197,27 @@ impl SecurityFile {
         for UserEntry {
             name,
             password,
+            new_password,
             groups,
         } in self.users
         {
-            let password = password.map(|hash| hash.parse()).transpose();
-            let password = password.map_err(|error| SecurityFileError::Password {
-                user: name.clone(),
-                error,
-            })?;
+            let parse = |hash: Option<String>| {
+                let hash = hash.map(|hash| hash.parse()).transpose();
+                hash.map_err(|error| SecurityFileError::Password {
+                    user: name.clone(),
+                    error,
+                })
+            };
+            let user = User {
+                password: parse(password)?,
+                new_password: parse(new_password)?,
+                groups,
+            };
+            if user.password.is_none() && user.new_password.is_some() {
+                return Err(SecurityFileError::OnlyNewPassword(name));
+            }
             check_new_name("user", &name, &policy)?;
-            policy.users.insert(name, User { password, groups });
+            policy.users.insert(name, user);
         }
         for GroupEntry { name, groups } in self.groups {
             check_new_name("group", &name, &policy)?;

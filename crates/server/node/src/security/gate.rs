@@ -4,7 +4,7 @@
 //! therefore caches successful checks, keyed by an HMAC that only this process can compute. A client that
 //! sends its password with every request only waits for the first check.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -21,8 +21,8 @@ use super::access::Access;
 use super::audience::Audience;
 use super::checks::{PasswordChecks, QueueSlot, QueuedCheck};
 use super::file::{SecurityFileError, read};
-use super::password::PasswordHash;
-use super::policy::{Method, Permission, Policy, Scope};
+use super::password::{PasswordHash, PasswordId};
+use super::policy::{Method, Permission, Policy, Scope, User};
 use super::required_permissions::Requirement;
 use super::safeguards::{Ports, Safeguards};
 use super::shared::SharedPolicy;
@@ -135,16 +135,20 @@ pub(crate) enum Principal {
     /// Security is disabled, so the client may do anything.
     Anybody,
     /// `policy` is the one in effect when the login was last checked.
-    User { name: String, policy: Arc<Policy> },
+    User {
+        name: String,
+        /// The password that matched, if the user needed one.
+        password: Option<PasswordId>,
+        policy: Arc<Policy>,
+    },
 }
 
 /// A user who has logged in on a connection. Records how they did, so that the node can later check whether
 /// the same login would still succeed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Login {
     name: String,
-    /// The hash that the password matched, if the user needed one.
-    password: Option<PasswordHash>,
+    password: Option<PasswordId>,
     /// The policy that this login was last checked against. Weak, so that old policies can be freed.
     checked_policy: Weak<Policy>,
 }
@@ -221,6 +225,7 @@ impl Gate {
             ports: self.ports.clone(),
             file: self.file.as_ref().map(|file| file.present()).unwrap_or_default(),
             is_on: self.is_on(),
+            certificates: BTreeMap::new(),
         }
     }
 
@@ -238,7 +243,11 @@ impl Gate {
         }
 
         match self.identify(&policy, origin, headers).await {
-            Ok(name) => Ok(Principal::User { name, policy }),
+            Ok((name, password)) => Ok(Principal::User {
+                name,
+                password,
+                policy,
+            }),
             Err(reason @ DenialReason::TooManyChecks) => Err(Denial {
                 refusal: Refusal::TooManyPasswordChecks,
                 reason,
@@ -308,10 +317,14 @@ impl Gate {
             });
         };
 
-        let name = self
+        let (name, password) = self
             .authenticate(&policy, origin, name.to_owned(), password.to_owned())
             .await?;
-        Ok(Login::new(&policy, origin, name))
+        Ok(Login {
+            name,
+            password,
+            checked_policy: Arc::downgrade(&policy),
+        })
     }
 
     /// Returns the principal for an earlier login, with its current permissions. The login is only rechecked
@@ -329,6 +342,7 @@ impl Gate {
         }
         Ok(Principal::User {
             name: login.name.clone(),
+            password: login.password,
             policy,
         })
     }
@@ -339,7 +353,7 @@ impl Gate {
         policy: &Policy,
         origin: &Origin,
         headers: &HeaderMap,
-    ) -> Result<String, DenialReason> {
+    ) -> Result<(String, Option<PasswordId>), DenialReason> {
         let (name, password) = match headers.get(AUTHORIZATION) {
             Some(header) => parse_basic(header.as_bytes()).ok_or(DenialReason::NotBasic)?,
             None => {
@@ -356,7 +370,7 @@ impl Gate {
         origin: &Origin,
         name: String,
         password: String,
-    ) -> Result<String, DenialReason> {
+    ) -> Result<(String, Option<PasswordId>), DenialReason> {
         // Read this first, because the users can arrive while the password is checked.
         let is_awaited = self.shared.is_awaited();
         match self.check_credentials(policy, origin, name, password).await {
@@ -371,31 +385,78 @@ impl Gate {
         origin: &Origin,
         name: String,
         password: String,
-    ) -> Result<String, DenialReason> {
+    ) -> Result<(String, Option<PasswordId>), DenialReason> {
         let address = origin.address;
-        match required_hash(policy, origin, &name) {
+        let mut checks = 0;
+        let reason = match user_with_password(policy, origin, &name) {
             Ok(None) => {
                 if let Proof::Certificate { expires, .. } = origin.proof
                     && policy.method(&name, address) == Some(Method::Certificate)
                 {
                     self.user_certificates.on_login(&name, address, expires);
                 }
-                Ok(name)
+                return Ok((name, None));
             }
-            Ok(Some(hash)) => {
-                if self.check_password(address, &name, &password, hash).await? {
-                    Ok(name)
-                } else {
-                    Err(DenialReason::WrongPassword { user: name })
+            Ok(Some(user)) => {
+                if let Some(id) = self.find_password(address, &name, &password, user).await? {
+                    return Ok((name, Some(id)));
                 }
+                checks = user.passwords().count();
+                DenialReason::WrongPassword { user: name.clone() }
             }
-            Err(reason) => {
-                // Take as long as for a wrong password, so that the delay does not reveal which names exist.
-                let dummy = self.dummy_hash_for(policy, &name);
-                self.check_password(address, &name, &password, &dummy).await?;
-                Err(reason)
+            Err(reason) => reason,
+        };
+
+        // All failures take equally many checks, so that the delay does not reveal which names exist.
+        let checks_max = policy
+            .users
+            .values()
+            .map(|user| user.passwords().count())
+            .fold(1, usize::max);
+        for _ in checks..checks_max {
+            let dummy = self.dummy_hash_for(policy, &name);
+            self.check_password(address, &name, &password, &dummy).await?;
+        }
+        Err(reason)
+    }
+
+    /// Returns which of the passwords of `user` is `password`.
+    async fn find_password(
+        &self,
+        address: IpAddr,
+        name: &str,
+        password: &str,
+        user: &User,
+    ) -> Result<Option<PasswordId>, DenialReason> {
+        // Failed checks are not cached, so each request with the old password would wait for a check of the new.
+        if user.new_password.is_some()
+            && let Some(old) = &user.password
+            && self
+                .remembered_passwords
+                .contains(&self.code(name, password, old))
+        {
+            return Ok(Some(old.id()));
+        }
+
+        for hash in [&user.new_password, &user.password] {
+            if let Some(hash) = hash
+                && self.check_password(address, name, password, hash).await?
+            {
+                return Ok(Some(hash.id()));
             }
         }
+        Ok(None)
+    }
+
+    /// Returns the key of a check in the cache. It covers the hash, so that a cached success does not survive a
+    /// change of the password.
+    fn code(&self, name: &str, password: &str, hash: &PasswordHash) -> Vec<u8> {
+        let mut context = hmac::Context::with_key(&self.hmac_key);
+        for part in [name, "\0", password] {
+            context.update(part.as_bytes());
+        }
+        hash.add_to(&mut context);
+        context.sign().as_ref().to_vec()
     }
 
     /// Returns a hash that no password matches, for a login that is bound to fail.
@@ -427,10 +488,7 @@ impl Gate {
         password: &str,
         hash: &PasswordHash,
     ) -> Result<bool, DenialReason> {
-        // The code covers the hash, so a cached success does not survive a change of the password.
-        let text = format!("{name}\0{password}\0{hash}");
-        let code = hmac::sign(&self.hmac_key, text.as_bytes()).as_ref().to_vec();
-
+        let code = self.code(name, password, hash);
         loop {
             if self.remembered_passwords.contains(&code) {
                 return Ok(true);
@@ -505,16 +563,25 @@ impl RememberedPasswords {
 }
 
 impl Login {
-    pub(super) fn new(policy: &Arc<Policy>, origin: &Origin, name: String) -> Self {
-        let password = match policy.method(&name, origin.address) {
-            Some(Method::Password) => policy.users.get(&name).and_then(|user| user.password.clone()),
-            Some(Method::Trust | Method::Certificate) | None => None,
-        };
-        Self {
+    /// Returns `None` if security is disabled.
+    pub fn of(principal: &Principal) -> Option<Self> {
+        let Principal::User {
             name,
             password,
+            policy,
+        } = principal
+        else {
+            return None;
+        };
+        Some(Self {
+            name: name.clone(),
+            password: *password,
             checked_policy: Arc::downgrade(policy),
-        }
+        })
+    }
+
+    pub fn is_of(&self, principal: &Principal) -> bool {
+        matches!(principal, Principal::User { name, password, .. } if *name == self.name && *password == self.password)
     }
 
     /// Checks that the same login would succeed under `policy`, without hashing the password again.
@@ -534,7 +601,7 @@ impl Login {
             Some(Method::Trust) => Ok(()),
             Some(Method::Certificate) if origin.proof.common_name() == Some(name) => Ok(()),
             Some(Method::Certificate) => Err(DenialReason::CertificateNowRequired { user: name.clone() }),
-            Some(Method::Password) if password.is_some() && *password == user.password => Ok(()),
+            Some(Method::Password) if user.passwords().any(|hash| Some(hash.id()) == *password) => Ok(()),
             Some(Method::Password) => Err(DenialReason::PasswordChanged { user: name.clone() }),
         }
     }
@@ -555,7 +622,7 @@ impl Principal {
     }
 
     fn check_permission(&self, permission: Permission, scope: &Scope) -> Result<(), Denial> {
-        let Self::User { name, policy } = self else {
+        let Self::User { name, policy, .. } = self else {
             return Ok(());
         };
         if policy.allows(name, permission, scope) {
@@ -574,13 +641,13 @@ impl Principal {
     }
 }
 
-/// Returns the hash that the password for `name` must match, or `None` if no password is needed. Fails if no
+/// Returns the user `name`, whose password must be checked, or `None` if no password is needed. Fails if no
 /// password would be accepted.
-fn required_hash<'a>(
+fn user_with_password<'a>(
     policy: &'a Policy,
     origin: &Origin,
     name: &str,
-) -> Result<Option<&'a PasswordHash>, DenialReason> {
+) -> Result<Option<&'a User>, DenialReason> {
     let user = policy.users.get(name).ok_or_else(|| DenialReason::UnknownUser {
         user: name.to_owned(),
     })?;
@@ -602,12 +669,10 @@ fn required_hash<'a>(
                 user: name.to_owned(),
             }),
         },
-        Some(Method::Password) => match &user.password {
-            Some(hash) => Ok(Some(hash)),
-            None => Err(DenialReason::NoPassword {
-                user: name.to_owned(),
-            }),
-        },
+        Some(Method::Password) if user.password.is_some() => Ok(Some(user)),
+        Some(Method::Password) => Err(DenialReason::NoPassword {
+            user: name.to_owned(),
+        }),
     }
 }
 

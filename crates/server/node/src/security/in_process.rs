@@ -190,6 +190,7 @@ pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sen
         socket: SocketView::default(),
         permit: Arc::new(permit),
         stop,
+        watch: Arc::default(),
     };
     (stop_sender, client)
 }

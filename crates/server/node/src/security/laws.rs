@@ -76,6 +76,7 @@ impl Arbitrary for Policy {
                 user.to_owned(),
                 User {
                     password: None,
+                    new_password: None,
                     groups: groups(g),
                 },
             );

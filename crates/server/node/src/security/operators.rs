@@ -11,6 +11,7 @@ use super::file::{NameError, check_new_name};
 use super::password::{HashError, PasswordHash, deserialize_hash};
 use super::policy::{ALL, GrantMistake, MissingType, Permission, Policy, Scope, means_any_type};
 use super::shared::{Entry, RoleValue, SourceValue, entries, method};
+use crate::tls::Revocation;
 
 /// The body of `POST /cartwheel/security`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +32,10 @@ pub enum SecurityRequest {
     AddUser(Role),
     /// Omitted values stay unchanged.
     AlterUser(Role),
+    /// Adds a second password, which is valid beside the present one.
+    AddPassword(Role),
+    /// Drops the older of two passwords.
+    RetirePassword(Role),
     /// Also deletes the user's grants.
     DelUser(Role),
     AddGroup(Role),
@@ -51,6 +56,12 @@ pub enum SecurityRequest {
     },
     Grant(Grant),
     Revoke(Grant),
+    RevokeCertificate {
+        revocation: Revocation,
+    },
+    UnrevokeCertificate {
+        revocation: Revocation,
+    },
 }
 
 impl SecurityRequest {
@@ -59,6 +70,8 @@ impl SecurityRequest {
         match self {
             Self::AddUser(role)
             | Self::AlterUser(role)
+            | Self::AddPassword(role)
+            | Self::RetirePassword(role)
             | Self::DelUser(role)
             | Self::AddGroup(role)
             | Self::AlterGroup(role)
@@ -159,6 +172,20 @@ pub(crate) enum CommandError {
     NoOptions,
     #[error("a deletion takes only a name")]
     UnusedOptions,
+    #[error("add-password takes a name and a password, and nothing else")]
+    NotOnlyPassword,
+    #[error("{0} has no password yet; set one with alter-user")]
+    NoFirstPassword(String),
+    #[error(
+        "{0} has two passwords already; drop the old one with retire-password, or replace both with alter-user"
+    )]
+    TwoPasswords(String),
+    #[error("{0} has no second password; add the new one with add-password first")]
+    NoSecondPassword(String),
+    #[error("the certificate that should stay valid is revoked itself; create a new one")]
+    KeptIsRevoked,
+    #[error("No revocation matched; print-revocations lists them")]
+    NoSuchRevocation,
     #[error(transparent)]
     Scope(#[from] MissingType),
     #[error(transparent)]
@@ -187,6 +214,8 @@ pub(crate) fn changes(metadata: &Metadata, request: &SecurityRequest) -> Result<
         SecurityRequest::Disable {} => draft.set(&Entry::Enabled, &false),
         SecurityRequest::AddUser(role) => draft.set_role(Entry::User, role, Draft::check_new_name)?,
         SecurityRequest::AlterUser(role) => draft.set_role(Entry::User, role, Draft::check_exists)?,
+        SecurityRequest::AddPassword(role) => draft.add_password(role)?,
+        SecurityRequest::RetirePassword(role) => draft.retire_password(role.name)?,
         SecurityRequest::DelUser(role) => draft.delete_role(&Entry::User(role.name))?,
         SecurityRequest::AddGroup(role) => draft.set_role(Entry::Group, role, Draft::check_new_name)?,
         SecurityRequest::AlterGroup(role) => draft.set_role(Entry::Group, role, Draft::check_exists)?,
@@ -195,6 +224,21 @@ pub(crate) fn changes(metadata: &Metadata, request: &SecurityRequest) -> Result<
         SecurityRequest::DelSource { users, cidr } => draft.delete_source(&users, &cidr)?,
         SecurityRequest::Grant(grant) => draft.grant(&grant)?,
         SecurityRequest::Revoke(grant) => draft.revoke(&grant)?,
+        SecurityRequest::RevokeCertificate { revocation } => {
+            // This would move an earlier revocation of the name back in time.
+            if let Revocation::OlderThan(kept) = &revocation
+                && Revocation::applies_to(kept, metadata)
+            {
+                return Err(CommandError::KeptIsRevoked);
+            }
+            draft.set_named(revocation.entry_name(), &revocation);
+        }
+        SecurityRequest::UnrevokeCertificate { revocation } => {
+            revocation
+                .stored_in(metadata)
+                .ok_or(CommandError::NoSuchRevocation)?;
+            draft.changes.push((revocation.entry_name(), None));
+        }
     }
     Ok(draft.changes)
 }
@@ -205,7 +249,15 @@ fn check_shape(request: &SecurityRequest) -> Result<(), CommandError> {
 
     Err(match request {
         R::AlterUser(role) | R::AlterGroup(role) if !role.has_options() => CommandError::NoOptions,
-        R::DelUser(role) | R::DelGroup(role) if role.has_options() => CommandError::UnusedOptions,
+        R::AddPassword(role) if role.password_hash.is_none() || role.groups.is_some() => {
+            CommandError::NotOnlyPassword
+        }
+        R::DelUser(role) | R::DelGroup(role) | R::RetirePassword(role) if role.has_options() => {
+            CommandError::UnusedOptions
+        }
+        R::RevokeCertificate {
+            revocation: Revocation::OlderThan(kept),
+        } if kept.name.is_empty() => CommandError::Empty("the certificate's common name"),
         R::AddSource { users, .. } | R::DelSource { users, .. } if users.is_empty() => {
             CommandError::Empty("the list of users")
         }
@@ -232,9 +284,13 @@ struct Draft {
 
 impl Draft {
     fn set(&mut self, entry: &Entry, what: &impl Serialize) {
+        self.set_named(entry.name(), what);
+    }
+
+    fn set_named(&mut self, name: Vec<u8>, what: &impl Serialize) {
         // Serialization only fails for maps with non-string keys, and there are none.
         let value = serde_json::to_vec(what).unwrap_or_default();
-        self.changes.push((entry.name(), Some(MetadataValue(value))));
+        self.changes.push((name, Some(MetadataValue(value))));
     }
 
     fn value_of(&self, role: &Entry) -> RoleValue {
@@ -274,10 +330,51 @@ impl Draft {
         if let Some(hash) = password_hash {
             hash.parse::<PasswordHash>()?;
             value.password = Some(hash);
+            value.new_password = None;
         }
         if let Some(groups) = groups {
             value.groups = groups;
         }
+        self.set(&entry, &value);
+        Ok(())
+    }
+
+    fn add_password(
+        &mut self,
+        Role {
+            name, password_hash, ..
+        }: Role,
+    ) -> Result<(), CommandError> {
+        let entry = Entry::User(name.clone());
+        self.check_exists(&entry)?;
+        password_hash
+            .as_deref()
+            .map(str::parse::<PasswordHash>)
+            .transpose()?;
+
+        let mut value = self.value_of(&entry);
+        if value.password.is_none() {
+            return Err(CommandError::NoFirstPassword(name));
+        }
+        if value.new_password.is_some() {
+            return Err(CommandError::TwoPasswords(name));
+        }
+        value.new_password = password_hash;
+        self.set(&entry, &value);
+        Ok(())
+    }
+
+    fn retire_password(&mut self, name: String) -> Result<(), CommandError> {
+        let entry = Entry::User(name.clone());
+        self.check_exists(&entry)?;
+
+        let mut value = self.value_of(&entry);
+        value.password = Some(
+            value
+                .new_password
+                .take()
+                .ok_or(CommandError::NoSecondPassword(name))?,
+        );
         self.set(&entry, &value);
         Ok(())
     }

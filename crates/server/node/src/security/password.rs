@@ -7,6 +7,7 @@ use std::str::FromStr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use ring::hmac;
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use serde::{Deserialize, Deserializer, de};
 
@@ -25,6 +26,10 @@ pub struct PasswordHash {
     salt: Vec<u8>,
     hash: Vec<u8>,
 }
+
+/// Tells a user's passwords apart. Without the salt, it does not help to guess one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PasswordId([u8; 16]);
 
 pub fn hash_password(password: &str) -> PasswordHash {
     PasswordHash::new(password, ITERATIONS, random::<SALT_BYTES>().to_vec())
@@ -64,6 +69,16 @@ impl PasswordHash {
             salt: random::<SALT_BYTES>().to_vec(),
             hash: random::<HASH_BYTES>().to_vec(),
         }
+    }
+
+    pub(super) fn id(&self) -> PasswordId {
+        PasswordId(*self.hash.first_chunk().expect("a hash has 32 bytes"))
+    }
+
+    /// Makes the code that `context` computes depend on this hash.
+    pub(super) fn add_to(&self, context: &mut hmac::Context) {
+        context.update(&self.iterations.get().to_le_bytes());
+        context.update(&self.hash);
     }
 
     /// Returns a copy that takes as long to check as `other`.

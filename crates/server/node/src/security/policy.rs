@@ -311,7 +311,15 @@ pub(crate) struct Source {
 pub(crate) struct User {
     /// `None` if the user cannot log in with a password.
     pub password: Option<PasswordHash>,
+    /// A second password, which is valid as well, during a change.
+    pub new_password: Option<PasswordHash>,
     pub groups: BTreeSet<String>,
+}
+
+impl User {
+    pub fn passwords(&self) -> impl Iterator<Item = &PasswordHash> {
+        self.new_password.iter().chain(&self.password)
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

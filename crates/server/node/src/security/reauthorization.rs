@@ -18,14 +18,10 @@ pub(crate) struct Reauthorization {
 impl Reauthorization {
     /// `principal` must be connected from `origin`, and currently have the permission.
     pub fn new(gate: &Arc<Gate>, origin: &Origin, principal: &Principal, access: Access) -> Self {
-        let login = match principal {
-            Principal::Anybody => None,
-            Principal::User { name, policy } => Some(Login::new(policy, origin, name.clone())),
-        };
         Self {
             gate: Arc::clone(gate),
             origin: origin.clone(),
-            login,
+            login: Login::of(principal),
             access,
         }
     }

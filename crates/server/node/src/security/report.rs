@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::policy::{Method, Policy};
 use super::shared::policy_of;
+use crate::tls::Revocation;
 
 /// The users and grants in the cluster state and in the reporting node's file, without password hashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +23,8 @@ pub struct SecurityReport {
     pub groups: Vec<RoleReport>,
     pub sources: Vec<SourceReport>,
     pub grants: Vec<GrantReport>,
+    #[serde(default)]
+    pub revocations: Vec<Revocation>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +32,9 @@ pub struct RoleReport {
     pub name: String,
     pub groups: BTreeSet<String>,
     pub has_password: bool,
+    /// Whether a second password is valid too.
+    #[serde(default)]
+    pub has_new_password: bool,
     #[serde(default)]
     pub in_file: bool,
 }
@@ -66,20 +72,21 @@ impl SecurityReport {
     pub(crate) fn of(metadata: &Metadata, file: Option<&Policy>, enabled_here: bool) -> Self {
         let cluster = policy_of(metadata);
         let effective = file.map_or_else(|| cluster.clone(), |file| file.merged_over(&cluster));
-        let role = |name: &String, groups: &BTreeSet<String>, has_password| RoleReport {
+        let role = |name: &String, groups: &BTreeSet<String>, passwords: usize| RoleReport {
             name: name.clone(),
             groups: groups.clone(),
-            has_password,
+            has_password: passwords > 0,
+            has_new_password: passwords > 1,
             in_file: file.is_some_and(|file| file.has_role(name)),
         };
         let users = effective
             .users
             .iter()
-            .map(|(name, user)| role(name, &user.groups, user.password.is_some()));
+            .map(|(name, user)| role(name, &user.groups, user.passwords().count()));
         let groups = effective
             .groups
             .iter()
-            .map(|(name, groups)| role(name, groups, false));
+            .map(|(name, groups)| role(name, groups, 0));
 
         let mut report = Self {
             enabled: cluster.enabled == Some(true),
@@ -90,6 +97,7 @@ impl SecurityReport {
             groups: groups.collect(),
             sources: sources(&cluster).collect(),
             grants: grants(&cluster).collect(),
+            revocations: Revocation::all_in(metadata),
         };
         if let Some(file) = file {
             report.sources.extend(sources(file).map(|source| SourceReport {

@@ -5,16 +5,18 @@
 //! announced addresses are known.
 
 use std::cell::LazyCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cartwheel_core::membership::{Cluster, Metadata};
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::{Cluster, Feature, Metadata};
 
 use super::operators::{Changes, CommandError, Grant, SecurityChange, SecurityRequest, changes, network};
 use super::policy::{ALL, Method, Permission, Policy};
 use super::shared::{Entry, entries, policy_of, policy_of_entries};
 use crate::config::ConfigFile;
 use crate::config::addresses::Addresses;
+use crate::tls::{CertificateId, Revocation};
 
 /// The name of the clusters that `cartwheel dev` creates.
 pub const DEV_CLUSTER: &str = "dev";
@@ -64,6 +66,8 @@ pub(crate) struct Safeguards {
     /// The node's users file, which is empty if there is none.
     pub file: Arc<Policy>,
     pub is_on: bool,
+    /// The certificates that nodes show their peers, as far as this node has seen them.
+    pub certificates: BTreeMap<String, CertificateId>,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -117,6 +121,13 @@ pub(crate) enum Hazard {
         "{bucket_type}/{bucket} would name a bucket type; for the bucket, write `on {bucket_type} {bucket}`"
     )]
     Slash { bucket_type: String, bucket: String },
+    #[error("these members run an older release, which would ignore the change: {}; upgrade them first", .0.join(", "))]
+    OldMembers(Vec<String>),
+    #[error(
+        "these members use that certificate, and would be cut off: {}; give them new ones first",
+        .0.join(", ")
+    )]
+    CertificateInUse(Vec<String>),
 }
 
 impl Safeguards {
@@ -131,6 +142,12 @@ impl Safeguards {
         }
 
         self.check_names(request)?;
+        if let SecurityRequest::AddPassword(_) | SecurityRequest::RevokeCertificate { .. } = request {
+            check_releases(cluster)?;
+        }
+        if let SecurityRequest::RevokeCertificate { revocation } = request {
+            self.check_unused(cluster, revocation)?;
+        }
         // These take nothing away, so the policies, which are costly to build, cannot show a hazard.
         if let SecurityRequest::AddUser(_) | SecurityRequest::AddGroup(_) | SecurityRequest::Grant(_) =
             request
@@ -208,6 +225,21 @@ impl Safeguards {
             return Err(Hazard::SettingOverridden(false));
         }
         Ok(())
+    }
+
+    fn check_unused(&self, cluster: &Cluster, revocation: &Revocation) -> Result<(), Hazard> {
+        let is_member = |name: &str| cluster.active().any(|node| node == NodeId::from_name(name));
+        let users: Vec<String> = self
+            .certificates
+            .iter()
+            .filter(|(name, certificate)| is_member(name) && revocation.covers(certificate))
+            .map(|(name, _)| name.clone())
+            .collect();
+        if users.is_empty() {
+            Ok(())
+        } else {
+            Err(Hazard::CertificateInUse(users))
+        }
     }
 
     fn check_disable(&self) -> Result<(), Hazard> {
@@ -330,6 +362,23 @@ impl Safeguards {
                 ""
             }
         ))
+    }
+}
+
+/// Checks that all members know second passwords and revocations.
+fn check_releases(cluster: &Cluster) -> Result<(), Hazard> {
+    // Members announce only rules of the protocol. The release that added this one added both.
+    let mut old: Vec<String> = cluster
+        .active()
+        .filter_map(|node| Some(&cluster.members.get(&node)?.contact.value))
+        .filter(|contact| !contact.announces(Feature::RenewedSteps))
+        .map(|contact| contact.name.clone())
+        .collect();
+    old.sort();
+    if old.is_empty() {
+        Ok(())
+    } else {
+        Err(Hazard::OldMembers(old))
     }
 }
 

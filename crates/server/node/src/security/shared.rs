@@ -69,6 +69,13 @@ pub(crate) fn saved_setting(data: &Path) -> Option<bool> {
     }
 }
 
+/// Returns `cluster` without its users, groups, sources and grants.
+pub(crate) fn without_users(cluster: &Cluster) -> Cluster {
+    let mut cluster = cluster.clone();
+    cluster.metadata.retain(|name, _| Entry::of_name(name).is_none());
+    cluster
+}
+
 /// The parsed name of an entry in the cluster's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Entry {
@@ -86,6 +93,9 @@ pub(super) enum Entry {
 pub(super) struct RoleValue {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
+    /// A release that does not know this field accepts only `password`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_password: Option<String>,
     #[serde(default)]
     pub groups: BTreeSet<String>,
 }
@@ -166,9 +176,22 @@ pub(super) fn policy_of_entries(entries: BTreeMap<Entry, Vec<u8>>) -> Policy {
         match entry {
             Entry::Enabled => policy.enabled = serde_json::from_slice(&value).ok(),
             Entry::User(name) => {
-                if let Ok(RoleValue { password, groups }) = serde_json::from_slice(&value) {
-                    let password = password.and_then(|hash| hash.parse::<PasswordHash>().ok());
-                    policy.users.insert(name, User { password, groups });
+                if let Ok(RoleValue {
+                    password,
+                    new_password,
+                    groups,
+                }) = serde_json::from_slice(&value)
+                {
+                    let [password, new_password] =
+                        [password, new_password].map(|hash| hash?.parse::<PasswordHash>().ok());
+                    policy.users.insert(
+                        name,
+                        User {
+                            password,
+                            new_password,
+                            groups,
+                        },
+                    );
                 }
             }
             Entry::Group(name) => {

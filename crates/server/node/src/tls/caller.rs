@@ -12,7 +12,7 @@ use tokio_rustls::TlsConnector;
 use super::error_text::explain;
 use super::expiry::days_until;
 use super::files::{TlsFileError, authorities, chain, key, mismatch, provider};
-use super::{Proof, Stream};
+use super::{CertificateId, Proof, Stream};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
@@ -28,19 +28,20 @@ pub struct CallerIdentity {
     pub user: String,
     /// Negative if the certificate has expired.
     pub days_left: i64,
+    pub certificate: CertificateId,
 }
 
 impl CallerIdentity {
     fn of(chain: &[CertificateDer<'_>]) -> Option<Self> {
-        let Proof::Certificate {
-            common_name, expires, ..
-        } = Proof::of(Some(chain))
-        else {
+        let proof = Proof::of(Some(chain));
+        let certificate = proof.id()?;
+        let Proof::Certificate { expires, .. } = proof else {
             return None;
         };
         Some(Self {
-            user: common_name.unwrap_or_default(),
+            user: certificate.name.clone(),
             days_left: days_until(expires),
+            certificate,
         })
     }
 }

@@ -11,10 +11,12 @@ use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientV
 use rustls::version::TLS13;
 use rustls::{CertificateError, ClientConfig, Error, ServerConfig};
 
-use super::Proof;
+use super::client_verifier::ClientVerifier;
 use super::expiry::Expiry;
 use super::files::{TlsFileError, authorities, chain, key, mismatch, provider};
 use super::renewal::ServerCertificate;
+use super::revocation_lists::RevocationLists;
+use super::{CertificateId, Proof, Withdrawals};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
@@ -23,6 +25,8 @@ pub(super) struct Configs {
     /// Only set for peers, because the node never connects to clients.
     pub client: Option<Arc<ClientConfig>>,
     pub expiry: Expiry,
+    pub revocation_lists: RevocationLists,
+    client_verifier: Arc<dyn ClientCertVerifier>,
     /// Only set for peers, because the node cannot know which authorities and names clients expect.
     own_certificate: Option<OwnCertificate>,
     /// Only set for clients.
@@ -42,30 +46,38 @@ impl Configs {
         };
 
         let roots = authorities(ca)?;
-        let no_verifier = |error: VerifierBuilderError| ca.invalid(TlsFileError::Verifier(error));
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
-        let verifier = verifier.build().map_err(no_verifier)?;
-        let server_verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider());
+        let revocation_lists = RevocationLists::read(ca, certificate)?;
+        let no_verifier = |error: VerifierBuilderError| ca.invalid(error.into());
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider())
+            .with_crls(revocation_lists.lists.clone())
+            .allow_unknown_revocation_status()
+            .build()
+            .map_err(no_verifier)?;
+        let server_verifier = WebPkiServerVerifier::builder_with_provider(roots, provider())
+            .with_crls(revocation_lists.lists.clone())
+            .allow_unknown_revocation_status()
+            .build()
+            .map_err(no_verifier)?;
         let own_certificate = OwnCertificate {
             node: node.to_owned(),
             path: certificate.path.clone(),
             chain: chain(certificate)?,
             client_verifier: Arc::clone(&verifier),
-            server_verifier: server_verifier.build().map_err(no_verifier)?,
+            server_verifier: Arc::clone(&server_verifier),
         };
 
         let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
         let server = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
-            .with_client_cert_verifier(verifier)
+            .with_client_cert_verifier(Arc::clone(&verifier))
             .with_single_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
 
         let mut client = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
-            .with_root_certificates(roots)
+            .with_webpki_verifier(server_verifier)
             .with_client_auth_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
         client.resumption = Resumption::disabled();
@@ -73,32 +85,41 @@ impl Configs {
         let expiry = Expiry::read(certificate, Some(ca), "peers")?;
         Ok(Self {
             own_certificate: Some(own_certificate),
-            ..Self::new(server, Some(client), expiry)
+            client: Some(Arc::new(client)),
+            ..Self::new(server, verifier, expiry, revocation_lists)
         })
     }
 
     /// Configures TLS for clients. The node always presents a certificate, and clients may.
-    pub fn for_clients(files: &[FileContent]) -> Result<Self, FileError<TlsFileError>> {
+    pub fn for_clients(
+        files: &[FileContent],
+        withdrawals: &Withdrawals,
+    ) -> Result<Self, FileError<TlsFileError>> {
         let [certificate, own_key, client_ca @ ..] = files else {
             unreachable!("`Transport` passes at least two files")
         };
         let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
 
-        let builder = ServerConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
-            .map_err(unusable)?;
-        let builder = match client_ca {
-            [] => builder.with_no_client_auth(),
-            [ca, ..] => {
-                let verifier = WebPkiClientVerifier::builder_with_provider(authorities(ca)?, provider())
-                    .allow_unauthenticated()
-                    .build()
-                    .map_err(|error| ca.invalid(TlsFileError::Verifier(error)))?;
-                builder.with_client_cert_verifier(verifier)
-            }
-        };
+        let mut revocation_lists = RevocationLists::default();
+        let mut verifier = WebPkiClientVerifier::no_client_auth();
+        if let [ca, ..] = client_ca {
+            let roots = authorities(ca)?;
+            revocation_lists = RevocationLists::read(ca, certificate)?;
+            verifier = WebPkiClientVerifier::builder_with_provider(roots, provider())
+                .with_crls(revocation_lists.lists.clone())
+                .allow_unknown_revocation_status()
+                .allow_unauthenticated()
+                .build()
+                .map_err(|error| ca.invalid(error.into()))?;
+        }
 
-        let mut server = builder
+        let mut server = ServerConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .map_err(unusable)?
+            .with_client_cert_verifier(Arc::new(ClientVerifier {
+                authorities: Arc::clone(&verifier),
+                withdrawals: withdrawals.clone(),
+            }))
             .with_single_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
         server.alpn_protocols = vec![b"http/1.1".to_vec()];
@@ -106,21 +127,55 @@ impl Configs {
         let expiry = Expiry::read(certificate, client_ca.first(), "clients")?;
         Ok(Self {
             server_certificate: Some(ServerCertificate::read(certificate, client_ca.first())?),
-            ..Self::new(server, None, expiry)
+            ..Self::new(server, verifier, expiry, revocation_lists)
         })
     }
 
     /// Disables session resumption, so that every connection is verified against the current certificates.
-    fn new(mut server: ServerConfig, client: Option<ClientConfig>, expiry: Expiry) -> Self {
+    fn new(
+        mut server: ServerConfig,
+        client_verifier: Arc<dyn ClientCertVerifier>,
+        expiry: Expiry,
+        revocation_lists: RevocationLists,
+    ) -> Self {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         Self {
             server: Arc::new(server),
-            client: client.map(Arc::new),
+            client: None,
             expiry,
+            revocation_lists,
+            client_verifier,
             own_certificate: None,
             server_certificate: None,
         }
+    }
+
+    /// Verifies the other side's `chain` as a handshake at the time `at` would. `callee` is the name that this
+    /// node has called, if it is the caller.
+    pub fn verify(
+        &self,
+        chain: &[CertificateDer<'_>],
+        callee: Option<&ServerName<'_>>,
+        at: UnixTime,
+    ) -> Result<(), Error> {
+        let (own, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+        match callee.zip(self.own_certificate.as_ref()) {
+            Some((name, peers)) => {
+                let verifier = &peers.server_verifier;
+                verifier
+                    .verify_server_cert(own, intermediates, name, &[], at)
+                    .map(drop)
+            }
+            None => self
+                .client_verifier
+                .verify_client_cert(own, intermediates, at)
+                .map(drop),
+        }
+    }
+
+    pub fn own_id(&self) -> Option<CertificateId> {
+        Proof::of(Some(&self.own_certificate.as_ref()?.chain)).id()
     }
 
     /// Returns why clients that accept the `previous` certificate may reject this one.

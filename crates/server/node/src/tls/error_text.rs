@@ -46,7 +46,7 @@ pub fn tls_cause(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     Some(describe_tls_error(error))
 }
 
-fn describe_tls_error(error: &Error) -> String {
+pub(super) fn describe_tls_error(error: &Error) -> String {
     match error {
         Error::InvalidMessage(
             InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
@@ -62,6 +62,9 @@ fn describe_tls_error(error: &Error) -> String {
         Error::InvalidCertificate(
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
         ) => "the other side's certificate is not valid yet; check the clocks".to_owned(),
+        Error::InvalidCertificate(CertificateError::Revoked) => {
+            "the other side's certificate is revoked, or belongs to a retired node".to_owned()
+        }
         Error::InvalidCertificate(why) => format!("the other side's certificate is not accepted: {why}"),
         Error::AlertReceived(alert) => format!("the other side aborted: {}", describe_alert(*alert)),
         other => other.to_string(),
@@ -78,6 +81,7 @@ pub(super) fn describe_refusal(error: &Error, name: &str) -> String {
         Reason::UnknownIssuer | Reason::BadSignature => {
             "no authority in the file `ca` has signed it".to_owned()
         }
+        Reason::Revoked => "a revocation list in the file `ca` has it".to_owned(),
         Reason::Expired | Reason::ExpiredContext { .. } => "it has expired".to_owned(),
         Reason::NotValidYet | Reason::NotValidYetContext { .. } => "it is not valid yet".to_owned(),
         Reason::NotValidForName | Reason::NotValidForNameContext { .. } => {
@@ -91,6 +95,9 @@ fn describe_alert(alert: AlertDescription) -> String {
     match alert {
         AlertDescription::CertificateRequired => "it wants a certificate".to_owned(),
         AlertDescription::CertificateExpired => "our certificate has expired".to_owned(),
+        AlertDescription::CertificateRevoked => {
+            "our certificate is revoked, or belongs to a retired node".to_owned()
+        }
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
             "it does not trust the authority of our certificate".to_owned()
         }

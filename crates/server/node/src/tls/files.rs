@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::RootCertStore;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::VerifierBuilderError;
+use rustls::{CertRevocationListError, RootCertStore};
 use x509_parser::error::X509Error;
 use x509_parser::x509::X509Version;
 
@@ -67,10 +67,32 @@ pub enum TlsFileError {
     OtherAuthority,
     #[error("peers will not accept it: {}", describe_refusal(error, node))]
     RejectedByPeers { node: String, error: rustls::Error },
+    #[error("is the certificate of an authority; to withdraw that, remove it from the nodes' CA files")]
+    IsAuthority,
+    #[error("contains binary data; convert a revocation list to PEM with `openssl crl -inform DER -in FILE`")]
+    BinaryList,
+    #[error(
+        "has a revocation list that is damaged, or whose signature does not match the authority of that name"
+    )]
+    DamagedList,
+    #[error(
+        "has a revocation list that cannot be used ({0:?}); it must be a full list of version 2, for which \
+         `openssl ca` needs the setting `crlnumber`"
+    )]
+    UnsupportedList(CertRevocationListError),
     #[error(transparent)]
     Verifier(VerifierBuilderError),
     #[error(transparent)]
     ProtocolVersions(rustls::Error),
+}
+
+impl From<VerifierBuilderError> for TlsFileError {
+    fn from(error: VerifierBuilderError) -> Self {
+        match error {
+            VerifierBuilderError::InvalidCrl(error) => Self::UnsupportedList(error),
+            other => Self::Verifier(other),
+        }
+    }
 }
 
 fn describe_pem_error(error: &Error) -> String {
@@ -112,7 +134,7 @@ pub(super) fn key(file: &FileContent) -> Result<PrivateKeyDer<'static>, FileErro
 }
 
 /// Editors on Windows add a byte order mark.
-fn pem(file: &FileContent) -> &[u8] {
+pub(super) fn pem(file: &FileContent) -> &[u8] {
     file.bytes
         .strip_prefix("\u{feff}".as_bytes())
         .unwrap_or(&file.bytes)

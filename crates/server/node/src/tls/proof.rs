@@ -1,6 +1,9 @@
+use ring::digest::{SHA256, digest};
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+use super::CertificateId;
 
 /// The identity of the other side. The TLS library has already verified the certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,7 +18,10 @@ pub(crate) enum Proof {
         common_name: Option<String>,
         /// The DNS names in the certificate. For a node, they include its name.
         names: Vec<String>,
-        /// In seconds since the Unix epoch.
+        /// The SHA-256 hash of the public key, in hex.
+        key: String,
+        /// In seconds since the Unix epoch, like `expires`.
+        valid_from: i64,
         expires: i64,
     },
 }
@@ -42,9 +48,17 @@ impl Proof {
             _ => None,
         });
 
+        let key = digest(&SHA256, certificate.public_key().raw);
         Self::Certificate {
             common_name,
             names: names.collect(),
+            key: key
+                .as_ref()
+                .iter()
+                .map(|byte| format!("{byte:02x}"))
+                .collect::<Vec<_>>()
+                .concat(),
+            valid_from: certificate.validity().not_before.timestamp(),
             expires: certificate.validity().not_after.timestamp(),
         }
     }
@@ -58,6 +72,30 @@ impl Proof {
             Self::Certificate { names, .. } => names
                 .iter()
                 .any(|listed| listed == cartwheel_core::membership::base_name(name)),
+        }
+    }
+
+    pub fn id(&self) -> Option<CertificateId> {
+        let Self::Certificate {
+            common_name,
+            key,
+            valid_from,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        Some(CertificateId {
+            name: common_name.clone().unwrap_or_default(),
+            key: key.clone(),
+            valid_from: *valid_from,
+        })
+    }
+
+    pub fn names(&self) -> &[String] {
+        match self {
+            Self::Certificate { names, .. } => names,
+            Self::NoTls | Self::NoCertificate => &[],
         }
     }
 

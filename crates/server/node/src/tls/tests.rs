@@ -76,14 +76,14 @@ async fn connect(caller: &Transport, callee: &Transport) -> (Result<u8, TlsError
     let address: SocketAddr = listener.local_addr().expect("an address");
     let here = async {
         let stream = TcpStream::connect(address).await.expect("connected");
-        let mut stream = caller.connect(stream, "n2").await?;
+        let (mut stream, _) = caller.connect(stream, "n2").await?;
         stream.write_all(b"?").await?;
         stream.flush().await?;
         Ok(stream.read_u8().await?)
     };
     let there = async {
         let (stream, _) = listener.accept().await.expect("a caller");
-        let (mut stream, proof) = callee.accept(stream).await?;
+        let (mut stream, proof, _) = callee.accept(stream).await?;
         stream.read_u8().await?;
         stream.write_all(b"!").await?;
         stream.flush().await?;
@@ -166,7 +166,7 @@ async fn a_caller_without_a_certificate_is_refused_in_the_tls_handshake() {
     };
     let there = async {
         let (stream, _) = listener.accept().await.expect("a caller");
-        n2.accept(stream).await.map(|(_, proof)| proof)
+        n2.accept(stream).await.map(|(_, proof, _)| proof)
     };
     let (here, there) = tokio::join!(here, there);
     assert_error(&there, "the other side presented no certificate");
@@ -352,7 +352,7 @@ fn a_renewed_certificate_that_would_lock_clients_out_is_reported() {
         key: authority.path("own.key"),
         client_ca: Some(authority.path("ca.pem")),
     };
-    let node = Transport::for_clients(Some(&settings)).expect("good files");
+    let node = Transport::for_clients(Some(&settings), &super::Withdrawals::default()).expect("good files");
 
     let problems_after = |from, name| {
         install(from, name);

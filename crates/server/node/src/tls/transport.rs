@@ -6,14 +6,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cartwheel_core::membership::base_name;
-use rustls::pki_types::ServerName;
+use rustls::CommonState;
+use rustls::pki_types::{ServerName, UnixTime};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::configs::Configs;
 use super::error_text::{explain, is_hang_up};
 use super::expiry::Reminder;
-use super::{ByteStream, CertificateReport, Proof, Stream, TlsFileError};
+use super::{
+    ByteStream, CertificateId, CertificateReport, Proof, Stream, TlsFileError, Verified, Withdrawals,
+};
 use crate::config::reload::{FileContent, RELOAD_INTERVAL, ReloadedFiles};
 use crate::config::{ClientTls, PeerTls};
 use crate::error::FileError;
@@ -47,6 +50,26 @@ struct NodeTls {
     reminder: Reminder,
 }
 
+impl NodeTls {
+    /// Returns the certificate that `configs` have accepted in `handshake`, if the other side has sent one.
+    fn verified(
+        &self,
+        configs: &Arc<Configs>,
+        handshake: &CommonState,
+        callee: Option<ServerName<'static>>,
+    ) -> Option<Verified> {
+        let chain = handshake.peer_certificates()?;
+        Some(Verified {
+            proof: Proof::of(Some(chain)),
+            chain: chain.to_vec(),
+            callee,
+            at: UnixTime::now(),
+            files: Arc::clone(&self.files),
+            accepted_by: Arc::downgrade(configs),
+        })
+    }
+}
+
 impl Transport {
     /// Loads the configured files, if any. Errors give the file and the problem.
     pub fn for_peers(settings: Option<&PeerTls>, node: &str) -> Result<Self, FileError<TlsFileError>> {
@@ -60,7 +83,10 @@ impl Transport {
         })
     }
 
-    pub fn for_clients(settings: Option<&ClientTls>) -> Result<Self, FileError<TlsFileError>> {
+    pub fn for_clients(
+        settings: Option<&ClientTls>,
+        withdrawals: &Withdrawals,
+    ) -> Result<Self, FileError<TlsFileError>> {
         let Some(ClientTls {
             certificate,
             key,
@@ -70,7 +96,10 @@ impl Transport {
             return Ok(Self(None));
         };
         let paths = [certificate, key].into_iter().chain(client_ca).cloned().collect();
-        Self::open("certificates for clients", paths, Configs::for_clients)
+        let withdrawals = withdrawals.clone();
+        Self::open("certificates for clients", paths, move |files| {
+            Configs::for_clients(files, &withdrawals)
+        })
     }
 
     fn open(
@@ -94,34 +123,51 @@ impl Transport {
     }
 
     /// Performs the TLS handshake on a connection to the node `name`, if TLS is configured.
-    pub async fn connect(&self, stream: TcpStream, name: &str) -> Result<Stream, TlsError> {
+    pub async fn connect(
+        &self,
+        stream: TcpStream,
+        name: &str,
+    ) -> Result<(Stream, Option<Verified>), TlsError> {
         let Some(tls) = &self.0 else {
-            return Ok(Box::new(stream));
+            return Ok((Box::new(stream), None));
         };
 
-        let client = tls.files.present().client.clone();
-        let client = client.ok_or(TlsError::NotForPeers)?;
+        let configs = tls.files.present();
+        let client = configs.client.clone().ok_or(TlsError::NotForPeers)?;
         let Ok(server) = ServerName::try_from(base_name(name).to_owned()) else {
             return Err(TlsError::NotADnsName {
                 name: name.to_owned(),
             });
         };
 
-        let stream = TlsConnector::from(client).connect(server, stream).await?;
-        Ok(Box::new(stream))
+        let stream = TlsConnector::from(client).connect(server.clone(), stream).await?;
+        let certificate = tls.verified(&configs, stream.get_ref().1, Some(server));
+        Ok((Box::new(stream), certificate))
     }
 
     /// Performs the TLS handshake on an incoming connection, if TLS is configured. Also returns the caller's
-    /// proven identity.
-    pub async fn accept(&self, stream: impl ByteStream + 'static) -> Result<(Stream, Proof), TlsError> {
+    /// proven identity, and its certificate.
+    pub async fn accept(
+        &self,
+        stream: impl ByteStream + 'static,
+    ) -> Result<(Stream, Proof, Option<Verified>), TlsError> {
         let Some(tls) = &self.0 else {
-            return Ok((Box::new(stream), Proof::NoTls));
+            return Ok((Box::new(stream), Proof::NoTls, None));
         };
 
-        let acceptor = TlsAcceptor::from(Arc::clone(&tls.files.present().server));
+        let configs = tls.files.present();
+        let acceptor = TlsAcceptor::from(Arc::clone(&configs.server));
         let stream = acceptor.accept(stream).await?;
-        let proof = Proof::of(stream.get_ref().1.peer_certificates());
-        Ok((Box::new(stream), proof))
+        let certificate = tls.verified(&configs, stream.get_ref().1, None);
+        let proof = certificate
+            .as_ref()
+            .map_or(Proof::NoCertificate, |certificate| certificate.proof.clone());
+        Ok((Box::new(stream), proof, certificate))
+    }
+
+    /// Returns the certificate that this node shows its peers.
+    pub(super) fn own_id(&self) -> Option<CertificateId> {
+        self.0.as_ref()?.files.present().own_id()
     }
 
     /// Returns why the other side would currently reject the certificate, if it would.
@@ -139,6 +185,7 @@ impl Transport {
         let Some(tls) = &self.0 else { return };
         let configs = tls.files.present();
         configs.expiry.check(facts);
+        configs.revocation_lists.check(facts);
 
         // If the node's own certificate is outside its validity period, that has just been reported.
         if configs.expiry.problem().is_none()

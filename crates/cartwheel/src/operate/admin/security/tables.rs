@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_node::{RoleReport, SecurityReport, SourceReport};
+use cartwheel_node::{Revocation, RoleReport, SecurityReport, SourceReport};
 
+use super::certificates::issued;
 use crate::operate::admin::grid::Grid;
 
 pub fn with_name(roles: &[RoleReport], name: &str) -> Vec<RoleReport> {
@@ -28,7 +29,13 @@ pub fn user_table(users: &[RoleReport]) -> Grid {
     ]);
     for user in users {
         // Neither the password nor its hash is ever shown.
-        let password = if user.has_password { "********" } else { "" };
+        let password = if user.has_new_password {
+            "2: old and new"
+        } else if user.has_password {
+            "********"
+        } else {
+            ""
+        };
         grid.row(&[
             cell(&user.name),
             user.groups.iter().cloned().collect(),
@@ -47,6 +54,21 @@ pub fn group_table(groups: &[RoleReport]) -> Grid {
             group.groups.iter().cloned().collect(),
             options(group.in_file),
         ]);
+    }
+    grid
+}
+
+pub fn revocation_table(revocations: &[Revocation]) -> Grid {
+    let mut grid = Grid::new(&[("name", 20), ("revoked", 70)]);
+    for revocation in revocations {
+        let (name, revoked) = match revocation {
+            Revocation::Key(revoked) => (&revoked.name, format!("key {}", revoked.key)),
+            Revocation::OlderThan(kept) => (
+                &kept.name,
+                format!("all older than the one valid from {}", issued(kept)),
+            ),
+        };
+        grid.row(&[cell(name), cell(revoked)]);
     }
     grid
 }

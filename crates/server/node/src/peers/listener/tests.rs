@@ -127,8 +127,9 @@ async fn gossip_without_release(
         }),
         ..credentials("n1")
     };
-    let (reader, mut writer) =
-        crate::peers::dial::connect(&peer_at("n2", address), &n1, Intent::Messages).await?;
+    let (reader, mut writer) = crate::peers::dial::connect(&peer_at("n2", address), &n1, Intent::Messages)
+        .await?
+        .connection;
 
     let mut bytes = BytesMut::new();
     let message = state(cluster(own_address), true);

@@ -43,6 +43,8 @@ fn from(address: [u8; 4], proof: Proof) -> Origin {
 
 fn certificate(name: &str) -> Proof {
     Proof::Certificate {
+        key: String::new(),
+        valid_from: 0,
         expires: i64::MAX,
         common_name: Some(name.to_owned()),
         names: Vec::new(),
@@ -374,6 +376,7 @@ async fn without_a_grant_a_request_is_refused_with_riaks_message() {
     let policy = gate.policy();
     let alice = Principal::User {
         name: "alice".to_owned(),
+        password: None,
         policy,
     };
     let carts = Scope::Bucket(cartwheel_core::bucket::Bucket {

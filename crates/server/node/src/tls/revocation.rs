@@ -1,0 +1,94 @@
+//! The revocations that operators store in the cluster state.
+
+use std::path::Path;
+
+use cartwheel_core::membership::Metadata;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::Proof;
+use super::files::{TlsFileError, chain};
+use crate::config::reload::FileContent;
+use crate::error::FileError;
+
+/// What the cluster needs to recognize a certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateId {
+    /// The common name, which is empty if there is none.
+    pub name: String,
+    /// The SHA-256 hash of the public key, in hex. It is the key that leaks, whichever certificates it has.
+    pub key: String,
+    /// In seconds since the Unix epoch.
+    pub valid_from: i64,
+}
+
+impl CertificateId {
+    /// Reads the first certificate in a PEM file, which must belong to a user or a node.
+    pub fn read(path: &Path) -> Result<Self, FileError<TlsFileError>> {
+        let file = FileContent::read(path)?;
+        let chain = chain(&file)?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(&chain[0])
+            .map_err(|error| file.invalid(TlsFileError::Malformed(error)))?;
+        if parsed.is_ca() {
+            return Err(file.invalid(TlsFileError::IsAuthority));
+        }
+
+        let proof = Proof::of(Some(&chain));
+        proof
+            .id()
+            .ok_or_else(|| file.invalid(TlsFileError::NoCertificate))
+    }
+
+    /// Returns whether this certificate has another key than `other`, and was not issued after it.
+    pub(super) fn is_older_than(&self, other: &Self) -> bool {
+        self.key != other.key && self.valid_from <= other.valid_from
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Revocation {
+    /// All certificates with this one's key.
+    Key(CertificateId),
+    /// All older certificates with this one's name, for when their files are lost.
+    OlderThan(CertificateId),
+}
+
+impl Revocation {
+    pub fn covers(&self, certificate: &CertificateId) -> bool {
+        match self {
+            Self::Key(revoked) => revoked.key == certificate.key,
+            Self::OlderThan(kept) => kept.name == certificate.name && certificate.is_older_than(kept),
+        }
+    }
+
+    /// Returns the name of this revocation's entry in the cluster's metadata.
+    pub(crate) fn entry_name(&self) -> Vec<u8> {
+        let name = match self {
+            Self::Key(revoked) => json!(["revoked-key", revoked.key]),
+            Self::OlderThan(kept) => json!(["revoked-older", kept.name]),
+        };
+        name.to_string().into_bytes()
+    }
+
+    /// Returns the revocation in `metadata` that has the same entry as this one.
+    pub(crate) fn stored_in(&self, metadata: &Metadata) -> Option<Self> {
+        let value = metadata.get(&self.entry_name())?.value.as_ref()?;
+        serde_json::from_slice(&value.0).ok()
+    }
+
+    pub(crate) fn all_in(metadata: &Metadata) -> Vec<Self> {
+        let values = metadata.values().filter_map(|entry| entry.value.as_ref());
+        values
+            .filter_map(|value| serde_json::from_slice(&value.0).ok())
+            .collect()
+    }
+
+    /// Returns whether any revocation in `metadata` covers `certificate`.
+    pub(crate) fn applies_to(certificate: &CertificateId, metadata: &Metadata) -> bool {
+        [Self::Key, Self::OlderThan]
+            .into_iter()
+            .filter_map(|kind| kind(certificate.clone()).stored_in(metadata))
+            .any(|stored| stored.covers(certificate))
+    }
+}
