@@ -26,6 +26,13 @@ impl SecurityCopy {
             ..Self::default()
         };
 
+        // Both clusters may trust the same authority.
+        for revocation in there.revocations {
+            if !here.revocations.contains(&revocation) {
+                copy.requests.push(SecurityRequest::RevokeCertificate { revocation });
+            }
+        }
+
         let is_taken = |name: &str| {
             here.users
                 .iter()
@@ -38,7 +45,7 @@ impl SecurityCopy {
             let (Entry::User(name) | Entry::Group(name)) = &entry else {
                 continue;
             };
-            let Ok(RoleValue { password, groups, .. }) = serde_json::from_slice(&value) else {
+            let Ok(RoleValue { password, new_password, groups }) = serde_json::from_slice(&value) else {
                 continue;
             };
             if is_taken(name) {
@@ -58,6 +65,9 @@ impl SecurityCopy {
             };
             if matches!(entry, Entry::User(_)) {
                 users.push(SecurityRequest::AddUser(role));
+                if new_password.is_some() {
+                    users.push(SecurityRequest::AddPassword(Role { password_hash: new_password, ..named }));
+                }
             } else {
                 copy.requests.push(SecurityRequest::AddGroup(named));
                 memberships.push(SecurityRequest::AlterGroup(role));
