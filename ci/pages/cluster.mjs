@@ -2,9 +2,12 @@
 
 import { createWriteStream, openSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { start, work } from "./browser.mjs";
+import { cartwheel, start, work } from "./browser.mjs";
 
 const PORT = process.env.PORT ?? "27098";
+
+/** Runs `cartwheel cluster` against n1. @param {...string} args */
+export const clusterCommand = (...args) => cartwheel("cluster", ...args, "--node", `http://127.0.0.1:${PORT}`);
 
 /** Starts `cartwheel dev`, and returns the status page URL and the process IDs that it prints. @param {number} nodes */
 export async function startCluster(nodes) {

@@ -201,6 +201,23 @@ fn compact_fails_until_there_is_space_for_it() {
     });
 }
 
+#[test]
+#[ignore = "second tier: needs unshare"]
+fn the_first_refused_writer_learns_that_the_disk_is_full() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut node = Node::new(&dir, "n1");
+    node.configure("test", &[("n1", node.peer)]);
+    start_on_small_disk(&mut node, DISK_BYTES, 8 * MIB);
+    let data = node.path_in_its_namespace(&node.data());
+    fs::write(data.join("ballast"), vec![0; (free_bytes(&data) - MIB) as usize]).expect("written");
+
+    let message = "the disk of n1 is full; nothing was written";
+    let refused = put(node.http, "/buckets/b/keys/k", None, "v").expect("a response");
+    assert_eq!(refused.body.trim_end(), message);
+    assert_eq!(refused.header("x-cartwheel-error"), Some(message));
+    assert_eq!(refused.header("x-cartwheel-error-code"), Some("storage_failed"));
+}
+
 /// Fills a disk by calling `write` with successive numbers, then frees it. `write` returns the key's path on
 /// success.
 fn assert_reserve_holds(write: impl Fn(&Node, usize) -> Option<String>) {

@@ -60,6 +60,10 @@ impl Check {
         Self::LinkBroken,
     ];
 
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|check| check.name() == name)
+    }
+
     fn name(self) -> &'static str {
         match self {
             Self::NotServing => "not_serving",

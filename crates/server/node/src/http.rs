@@ -210,6 +210,16 @@ async fn serve_request(
     header_names::spell(response)
 }
 
+/// Returns `false` for monitoring and administration, whose errors are routine: a browser's first request lacks
+/// credentials, and a draining node refuses `/ping`.
+fn is_about_data(head: &Parts) -> bool {
+    let path = head.uri.path();
+    match path.strip_prefix("/cartwheel/") {
+        Some(rest) => rest.starts_with("data/"),
+        None => pages::action(head).is_none() && !matches!(path, "/ping" | "/favicon.ico"),
+    }
+}
+
 impl ClientApi {
     /// Returns the response and the connection's next state, which stays pending if the client is not
     /// admitted.
@@ -226,6 +236,12 @@ impl ClientApi {
             && pages::action(&head) != Some(Action::Probe)
         {
             self.rejections.count_request(code);
+            if is_about_data(&head) {
+                self.rejections.recent.count(code);
+            }
+            if let Some(why) = self.full_disk_message(code) {
+                response.replace_message(why);
+            }
         }
 
         // A connection cannot be reused after a body that was left unread. Behind a TCP load balancer, a client

@@ -43,12 +43,14 @@ pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};
 pub use admin::error::{AdminError, AdminErrorKind};
 pub use admin::health::{KnownHealth, MemberHealth, MemberNotes};
+pub use admin::notes;
 pub use admin::replicas::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 pub use admin::report::FlightReport;
 pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
 pub use admin::types::{TypeReport, TypeRequest};
+pub use admin::waits;
 pub use cartwheel_riak::props::ignored::describe_ignored_props;
 pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory, raise_open_file_limit};
 pub use cartwheel_toml::file as bounded_file;

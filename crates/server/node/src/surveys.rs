@@ -2,6 +2,7 @@
 //! [inquiry](crate::peers::inquiry), and combines the replies. `own_state` has the other end.
 
 mod capacity;
+pub(crate) mod overview;
 mod own_state;
 mod standings;
 
@@ -10,10 +11,9 @@ use std::collections::BTreeMap;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use futures_util::future::join_all;
-use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::admin::backups::LastBackups;
+use crate::admin::backups::{self, LastBackups};
 use crate::admin::error::AdminError;
 use crate::admin::health::MemberHealth;
 use crate::admin::replicas::{self, ObjectReport};
@@ -59,22 +59,6 @@ impl ClientApi {
         join_all(connected.map(|peer| ask(peer, &directory.credentials, &question))).await;
     }
 
-    /// Collects every member's summary. Summaries are passed through unchanged, because members may run
-    /// different releases.
-    pub async fn status_of_all(&self) -> Result<Value, AdminError> {
-        let directory = self.send_request(NodeRequest::Directory).await?;
-
-        let mut nodes = serde_json::Map::new();
-        for (node, content) in self.survey(&directory, Question::summary()).await {
-            let summary = content.and_then(|json| Ok(serde_json::from_slice(&json)?));
-            let entry = summary.unwrap_or_else(|error| json!({ "error": error.to_string() }));
-            nodes.insert(directory.name(node), entry);
-        }
-
-        let cluster = self.send_request(NodeRequest::Cluster).await?;
-        Ok(json!({ "cluster": cluster, "nodes": nodes }))
-    }
-
     /// Returns the health of each active member, by name.
     pub async fn health_of_all(&self) -> Result<BTreeMap<String, MemberHealth>, AdminError> {
         let directory = self.send_request(NodeRequest::Directory).await?;
@@ -103,19 +87,11 @@ impl ClientApi {
     pub async fn last_backups(&self) -> Result<LastBackups, AdminError> {
         let directory = self.send_request(NodeRequest::Directory).await?;
 
-        let mut times = LastBackups::new();
-        let mut of_cluster = 0;
+        let mut summaries = BTreeMap::new();
         for (node, summary) in self.survey(&directory, Question::summary()).await {
-            let summary: Value = serde_json::from_slice(&summary.unwrap_or_default()).unwrap_or_default();
-            let disk = &summary["status"]["disk"];
-            times.insert(directory.name(node), disk["backed_up_at"].as_u64());
-            of_cluster = of_cluster.max(disk["cluster_backed_up_at"].as_u64().unwrap_or(0));
+            let summary = serde_json::from_slice(&summary.unwrap_or_default()).unwrap_or_default();
+            summaries.insert(directory.name(node), summary);
         }
-
-        // A usable backup also has the data of members that were down, or that have joined since.
-        for time in times.values_mut().flatten() {
-            *time = of_cluster.max(*time);
-        }
-        Ok(times)
+        Ok(backups::last_of_summaries(&summaries))
     }
 }

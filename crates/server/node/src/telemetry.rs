@@ -4,6 +4,7 @@ pub(crate) mod clock_offset;
 pub(crate) mod counters;
 pub(crate) mod machine;
 pub(crate) mod panics;
+pub(crate) mod recent_refusals;
 pub(crate) mod rejections;
 pub(crate) mod slow_requests;
 

@@ -1,8 +1,8 @@
 //! The text that the `cartwheel cluster` commands print.
 
 use cartwheel_node::{
-    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, MemberState, PlanReport, ReloadReport, Report,
-    RingPhase, RingReport, TransferReport,
+    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, PlanReport, ReloadReport, Report, RingPhase,
+    RingReport, TransferReport, notes,
 };
 use console::{Alignment, measure_text_width, pad_str};
 
@@ -34,12 +34,9 @@ pub fn status(report: &ClusterStatus) -> String {
         ));
     }
 
-    for member in &cluster.members {
-        let name = &member.name;
-        if member.status == MemberState::Joining && !is_staged(cluster, name) {
-            let join = next_command(&format!("cluster join {}", quoted(name)));
-            lines.push(format!("{name} is waiting to join: {join}"));
-        }
+    for name in cluster.waiting_to_join() {
+        let join = next_command(&format!("cluster join {}", quoted(name)));
+        lines.push(notes::waiting_to_join(name, &join));
     }
 
     if !cluster.staged.is_empty() {
@@ -74,13 +71,6 @@ fn member_table(report: &ClusterStatus) -> Table {
         ]);
     }
     table
-}
-
-fn is_staged(cluster: &ClusterReport, name: &str) -> bool {
-    cluster
-        .staged
-        .iter()
-        .any(|change| change.node == name || change.with.as_deref() == Some(name))
 }
 
 fn or_dash(text: &str) -> &str {

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cartwheel_node::backups::LastBackups;
-use cartwheel_node::{ClusterReport, Endpoint, MemberHealth, MemberNotes, MemberReport};
+use cartwheel_node::{ClusterReport, MemberHealth, MemberNotes, MemberReport, notes};
 use serde::Serialize;
 
 use super::show;
@@ -40,22 +40,7 @@ pub async fn run(client: &Client, json: bool) -> Result<ExitCode> {
 impl ClusterStatus {
     /// Returns the age of the oldest of the members' last backups, unless no member has reported one.
     pub fn backup_line(&self) -> Option<String> {
-        // A member without a backup reports 0, which only counts if no member has one.
-        let times = self.backed_up_at.values().flatten();
-        let oldest = times.clone().filter(|time| **time > 0).min().or(times.min())?;
-        let mut line = match oldest {
-            0 => "last backup: none (see `cartwheel backup create`)".to_owned(),
-            _ => format!("last backup: {}", age(oldest.saturating_mul(1_000))),
-        };
-
-        for (name, time) in &self.backed_up_at {
-            match time {
-                None => line += &format!("; unknown for {name}"),
-                Some(0) if *oldest > 0 => line += &format!("; none of {name}"),
-                Some(_) => {}
-            }
-        }
-        Some(line)
+        notes::last_backup(&self.backed_up_at, |seconds| age(seconds.saturating_mul(1_000)))
     }
 
     fn notes(&self) -> impl Iterator<Item = (&str, &MemberNotes)> {
@@ -67,36 +52,20 @@ impl ClusterStatus {
 
     /// Returns which members run which release, if they differ.
     pub fn versions_line(&self) -> Option<String> {
-        let mut members_by_version: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-        for (name, notes) in self.notes() {
-            members_by_version.entry(&notes.version).or_default().push(name);
-        }
-        if members_by_version.len() < 2 {
-            return None;
-        }
-
-        let groups: Vec<String> = members_by_version
-            .iter()
-            .map(|(version, names)| format!("{version} on {}", names.join(" ")))
-            .collect();
-        Some(format!("releases are mixed: {}", groups.join("; ")))
+        notes::mixed_releases(self.notes().map(|(name, member)| (name, member.version.as_str())))
     }
 
     /// Returns a line for each thing that waits for an operator, without failing a check.
     pub fn note_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for (name, notes) in self.notes() {
-            if !notes.needs_restart.is_empty() {
-                lines.push(format!(
-                    "{name} needs a restart for {}",
-                    notes.needs_restart.join(", ")
-                ));
-            }
-            for path in &notes.quarantined {
-                lines.push(format!(
-                    "{name} has set old data aside in {path}; read it back or delete it (docs/operate/disks.md)"
-                ));
-            }
+        for (name, member) in self.notes() {
+            lines.extend(notes::needed_restart(name, &member.needs_restart));
+            lines.extend(
+                member
+                    .quarantined
+                    .iter()
+                    .map(|path| notes::quarantined(name, path)),
+            );
         }
         lines
     }
@@ -144,24 +113,13 @@ impl ClusterStatus {
     }
 }
 
-/// Returns the cell for one of `member`'s client addresses. A loopback address reaches the member only in a
-/// single-machine cluster, where the peer address is a loopback address too.
+/// Returns the cell for one of `member`'s client addresses.
 pub fn address_cell<'a>(member: &MemberReport, address: Option<&'a str>) -> &'a str {
     match address {
         None => "-",
-        Some(address) if is_loopback(address) && !member.peer.as_deref().is_some_and(is_loopback) => {
-            "local-only"
-        }
+        Some(address) if member.is_local_only(address) => "local-only",
         Some(address) => address,
     }
-}
-
-fn is_loopback(address: &str) -> bool {
-    let ip = address
-        .parse::<Endpoint>()
-        .ok()
-        .and_then(|endpoint| endpoint.ip());
-    address.starts_with("localhost:") || ip.is_some_and(|ip| ip.is_loopback())
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use cartwheel_core::UNLIMITED_RATE;
 use cartwheel_node::capacity::{Fit, SpaceReport};
-use cartwheel_node::{Liveness, MemberReport, MemberState, Report, RingPhase, RingReport};
+use cartwheel_node::{MemberReport, MemberState, RingPhase, waits};
 use indicatif::{MultiProgress, ProgressBar};
 use serde::Serialize;
 
@@ -68,14 +68,10 @@ impl NodeTransfers {
                 .and_then(|report| Some(report.background?.rate))
                 .filter(|rate| *rate < UNLIMITED_RATE),
             silent: node.silent.clone(),
-            is_idle: report.is_none_or(is_idle),
+            is_idle: report.is_none_or(waits::is_idle),
             progress,
         }
     }
-}
-
-fn is_idle(report: &Report) -> bool {
-    report.fetches == 0 && report.handoff_open == 0 && (report.membership_idle || !report.serves)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -99,7 +95,7 @@ impl Transfers {
             .map(|node| NodeTransfers::new(node, survey, &space, rates))
             .collect();
 
-        let mut waits = waits_for(survey, &nodes);
+        let mut waits = waits_for(survey);
         if !waits.is_empty() {
             waits.extend(lack_of_space(survey, &space));
         }
@@ -151,82 +147,12 @@ impl Transfers {
     }
 }
 
-fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
-    active_members(&survey.cluster)
-        .filter_map(|member| next_step(member, nodes, &survey.cluster.ring))
-        .collect()
-}
-
-/// Returns whether the ring keeps `name` for lack of other members, as after two concurrent leaves.
-fn is_indispensable(name: &String, nodes: &[NodeTransfers], ring: &RingReport) -> bool {
-    let remaining = nodes.iter().filter(|node| node.status == MemberState::Member);
-    ring.phase == RingPhase::Settled
-        && ring.homes.iter().any(|homes| homes.contains(name))
-        && remaining.count() < usize::from(ring.n)
-}
-
-/// Returns the commands that end the wait for a member that will not return.
-fn remedy_for_dead(name: &String, nodes: &[NodeTransfers], ring: &RingReport) -> String {
-    let others = nodes
-        .iter()
-        .filter(|node| node.status == MemberState::Member && node.node != *name);
-
-    if others.count() >= usize::from(ring.n) {
-        "`remove` it and `commit`".to_owned()
-    } else {
-        format!("start another node, `replace {name} NEW --dead` and `commit`")
-    }
-}
-
-fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) -> Option<String> {
-    let name = &member.name;
-    let node = nodes.iter().find(|node| node.node == member.name)?;
-
-    // A member that this command cannot reach may still be running, in which case the other members see it as
-    // alive.
-    let is_missing = node.silent.is_some() && !member.seen.is_alive();
-
-    // A cancellation waits for the added nodes to hand over their copies.
-    let is_added = !ring.homes.iter().any(|homes| homes.contains(name));
-    let alternative = if ring.phase == RingPhase::Copying && !is_added {
-        ", or `cancel` the change"
-    } else {
-        ""
+fn waits_for(survey: &Survey) -> Vec<String> {
+    let at_member = |member: &MemberReport| {
+        let node = survey.nodes.iter().find(|node| node.name == member.name)?;
+        Some(waits::at_member(&survey.cluster, member, node.report.as_ref())?.text)
     };
-
-    let step = if is_missing {
-        let remedy = remedy_for_dead(name, nodes, ring);
-        format!(
-            "{name} does not answer: start it{alternative}; if it is dead, {remedy}, which loses any writes \
-             that only it has"
-        )
-    } else if member.seen == Liveness::Down {
-        format!(
-            "{name} is running but unreachable from other members: check the network between \
-             them{alternative}"
-        )
-    } else if !member.knows_ring {
-        format!("{name} has not confirmed epoch {}", ring.epoch)
-    } else if node.fetched < node.to_fetch {
-        format!(
-            "{name} has fetched {} of {} partitions",
-            node.fetched, node.to_fetch
-        )
-    } else if node.handoff_open > 0 {
-        format!("{name} has {} to scan", counted(node.handoff_open, "partition"))
-    } else if member.status == MemberState::Leaving && is_indispensable(name, nodes, ring) {
-        format!(
-            "{name} cannot leave, because fewer than n = {} members would remain: `join` another node",
-            ring.n
-        )
-    } else if member.status == MemberState::Leaving {
-        format!("{name} has not left yet")
-    } else if !node.is_idle {
-        format!("{name} is still working")
-    } else {
-        return None;
-    };
-    Some(step)
+    active_members(&survey.cluster).filter_map(at_member).collect()
 }
 
 /// Lists the disks that are or will be full, followed by the remedies.
@@ -237,18 +163,15 @@ fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
         .filter_map(|node| disk_warning(node, space))
         .collect();
     if !lines.is_empty() && survey.cluster.ring.phase == RingPhase::Copying {
-        lines.push(
-            "to get more space: enlarge these disks, `join` another node and `commit`, or `cancel` the change"
-                .to_owned(),
-        );
+        lines.push(waits::MORE_SPACE.to_owned());
     }
     lines
 }
 
 fn disk_warning(node: &NodeSurvey, space: &[SpaceReport]) -> Option<String> {
-    let disk = node.report.as_ref()?.disk?;
-    if disk.free_bytes < disk.needed_bytes {
-        return Some(format!("the disk of {} is full, so it refuses writes", node.name));
+    let report = node.report.as_ref().filter(|report| report.disk.is_some())?;
+    if let Some(full) = waits::full_disk(report) {
+        return Some(full);
     }
 
     let too_large = space
@@ -358,7 +281,7 @@ async fn wait_until_finished(client: &Client) -> Result<Transfers> {
             epoch: now.epoch,
             done: now.done,
             handoff_open: now.handoff_open(),
-            next_steps: waits_for(&survey, &now.nodes),
+            next_steps: waits_for(&survey),
             waits: now.waits_for.len(),
         });
         if bars.all.is_hidden() && last_printed != milestone {

@@ -6,6 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use cartwheel_store::StoredBackup;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::admin::data::UserBytes;
 
@@ -74,3 +75,20 @@ pub struct PruneRequest {
 /// The response to `GET cluster/backups`: when the last backup of each member's data began, as in
 /// [`backed_up_at`](crate::DiskReport::backed_up_at), or `None` if the member did not respond.
 pub type LastBackups = BTreeMap<String, Option<u64>>;
+
+/// Reads the times from the members' summaries, by name.
+pub(crate) fn last_of_summaries(summaries: &BTreeMap<String, Value>) -> LastBackups {
+    let mut times = LastBackups::new();
+    let mut of_cluster = 0;
+    for (name, summary) in summaries {
+        let disk = &summary["status"]["disk"];
+        times.insert(name.clone(), disk["backed_up_at"].as_u64());
+        of_cluster = of_cluster.max(disk["cluster_backed_up_at"].as_u64().unwrap_or(0));
+    }
+
+    // A usable backup also has the data of members that were down, or that have joined since.
+    for time in times.values_mut().flatten() {
+        *time = of_cluster.max(*time);
+    }
+    times
+}

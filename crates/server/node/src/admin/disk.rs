@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskReport {
     pub disk_bytes: u64,
+    /// The size of all files on the disk, as `df` reports it. `None` if the node does not report it.
+    pub(crate) used_bytes: Option<u64>,
     pub free_bytes: u64,
     /// The free space below which the node rejects writes.
     pub needed_bytes: u64,
@@ -66,6 +68,7 @@ impl DiskReport {
     ) -> Self {
         Self {
             disk_bytes: usage.disk_bytes,
+            used_bytes: usage.used_bytes,
             free_bytes: usage.free_bytes,
             needed_bytes: usage.needed_bytes,
             store_bytes: usage.store_bytes,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, ClientOp};
+use cartwheel_riak::ErrorCode;
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{self, Reply, Step, Unavailable};
@@ -31,6 +32,7 @@ use crate::runtime;
 use crate::security::{DenialReason, Gate, Origin};
 use crate::server::current_defaults::CurrentDefaults;
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
+use crate::surveys::overview::SharedOverview;
 use crate::telemetry::Operation;
 use crate::telemetry::rejections::Rejections;
 use crate::tls::Certificates;
@@ -58,6 +60,7 @@ pub(crate) struct ClientApi {
     pub settings: CommonSettings,
     /// Limits concurrent requests that fan out to all members.
     pub surveys: Semaphore,
+    pub overview: SharedOverview,
     pub data: PathBuf,
     pub backups: PathBuf,
     pub flight_values: FlightValues,
@@ -120,6 +123,13 @@ impl ClientApi {
         if let Some(unsaid) = self.rejections.clients.count_kind(&(origin.address, &reason)) {
             tracing::warn!(from = %origin.address, reason, unsaid, "request refused");
         }
+    }
+
+    /// Returns a better message for an error with `code`, if a full disk has caused it. The core only learns
+    /// that a store has failed, and reports that only after this node's own store has refused the write.
+    pub fn full_disk_message(&self, code: ErrorCode) -> Option<String> {
+        let is_full = code == ErrorCode::StorageFailed && self.inspector.is_short_of_space();
+        is_full.then(|| format!("the disk of {} is full; nothing was written", self.node))
     }
 
     /// Sends the server task a request other than a get or put, and waits for the response.

@@ -29,7 +29,7 @@ use crate::admin::data::{
     Page, PageRequest, ROW_BYTES_MAX, ReplaceRequest, UserBytes, bucket_of,
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
-use crate::clients::api::new_request_id;
+use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
 use crate::clients::memory::COPIES;
@@ -359,7 +359,9 @@ impl ClientConnection {
     async fn run_each(&self, steps: Vec<Step>) -> Result<Vec<Result<Answer, AdminError>>, AdminError> {
         let keys: Vec<Key> = steps.iter().map(|step| step.key.clone()).collect();
         let results = keys.iter().zip(self.call_each(steps).await?);
-        Ok(results.map(|(key, result)| answer_of(key, result)).collect())
+        Ok(results
+            .map(|(key, result)| answer_of(&self.api, key, result))
+            .collect())
     }
 
     async fn call_each(&self, steps: Vec<Step>) -> Result<Vec<Result<Reply, Failure>>, AdminError> {
@@ -393,10 +395,15 @@ fn gets_of(keys: &[Key], options: ReadOptions) -> Vec<(Key, ReadOptions)> {
     keys.iter().map(|key| (key.clone(), options)).collect()
 }
 
-fn answer_of(key: &Key, result: Result<Reply, Failure>) -> Result<Answer, AdminError> {
+fn answer_of(api: &ClientApi, key: &Key, result: Result<Reply, Failure>) -> Result<Answer, AdminError> {
     match result {
         Ok(reply) => Ok(reply.answer),
-        Err(Failure { error, .. }) => Err(AdminError::new(kind_of(&error), format!("{key}: {error}"))),
+        Err(Failure { error, .. }) => {
+            let why = api
+                .full_disk_message((&error).into())
+                .unwrap_or_else(|| error.to_string());
+            Err(AdminError::new(kind_of(&error), format!("{key}: {why}")))
+        }
     }
 }
 

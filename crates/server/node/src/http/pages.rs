@@ -81,8 +81,8 @@ impl ClientApi {
             "/ready" => self.ready().await,
             "/metrics" => self.metrics_text().await,
             "/status" => Ok(status_page()),
-            "/status.json" => Ok(live_json(self.status_of_all().await)),
-            "/replicas" => Ok(live_json(self.replicas(head).await)),
+            "/status.json" => Ok(live_json(self.overview().await.as_deref())),
+            "/replicas" => Ok(live_json(self.replicas(head).await.as_ref())),
             _ => self.riak_stats().await,
         };
 
@@ -165,10 +165,10 @@ fn status_page() -> Response {
 }
 
 /// Renders JSON that the browser must not cache, because it contains users' keys and values.
-fn live_json(result: Result<impl serde::Serialize, AdminError>) -> Response {
+fn live_json(result: Result<&impl serde::Serialize, &AdminError>) -> Response {
     let mut response = match result {
-        Ok(value) => admin::render(StatusCode::OK, &value),
-        Err(refused) => admin::render(admin::status_of(&refused), &refused),
+        Ok(value) => admin::render(StatusCode::OK, value),
+        Err(refused) => admin::render(admin::status_of(refused), refused),
     };
     response
         .headers_mut()

@@ -101,6 +101,18 @@ impl From<Response> for ApiResponse {
 }
 
 impl ApiResponse {
+    /// Replaces the message of a plain-text error, in its body and in its header.
+    pub fn replace_message(&mut self, message: String) {
+        let Self::Whole(response) = self else { return };
+        let Some(header) = response.headers_mut().get_mut("x-cartwheel-error") else {
+            return;
+        };
+        if let Ok(value) = message.parse() {
+            *header = value;
+        }
+        *response.body_mut() = (message + "\n").into();
+    }
+
     /// Returns the code of an error response. A missing key or page is no error.
     pub fn error_code(&self) -> Option<ErrorCode> {
         let Self::Whole(response) = self else { return None };

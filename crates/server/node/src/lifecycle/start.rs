@@ -43,6 +43,7 @@ use crate::server::hint_log::HintLog;
 use crate::server::large_reads::LargeReads;
 use crate::server::{self, ClientCall, Inputs, MESSAGES_MAX, NodeRequest, PauseDetector, Server};
 use crate::surveys::SURVEYS_MAX;
+use crate::surveys::overview::SharedOverview;
 use crate::tasks::{Supervisor, Task};
 use crate::telemetry::counters::CounterHistory;
 use crate::telemetry::slow_requests::SlowRequests;
@@ -232,6 +233,7 @@ fn client_api(
         health: settings.health.clone(),
         settings: CommonSettings::of(settings),
         surveys: Semaphore::new(SURVEYS_MAX),
+        overview: SharedOverview::default(),
         data: file.data.clone(),
         backups: file.backups.clone(),
         flight_values: file.flight_values,

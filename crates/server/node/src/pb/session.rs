@@ -242,7 +242,13 @@ impl<'a> Session<'a> {
 
     /// Counts a refusal, and returns its message.
     fn refuse(&self, refusal: &Refusal, is_last: bool) -> RpbErrorResp {
-        self.client.api.rejections.count_request(refusal.code());
+        let api = &self.client.api;
+        let code = refusal.code();
+        api.rejections.count_request(code);
+        api.rejections.recent.count(code);
+
+        let explained = api.full_disk_message(code).map(|why| Refusal::Other(code, why));
+        let refusal = explained.as_ref().unwrap_or(refusal);
         if self.wants_error_codes {
             refusal.message_with_code(is_last)
         } else {

@@ -66,7 +66,11 @@ impl ClientApi {
     /// Returns this node's part of the status page.
     pub async fn summary(&self) -> Result<Value, AdminError> {
         let status = self.full_report().await?;
-        Ok(json!({ "status": status, "latencies": self.metrics.latencies() }))
+        Ok(json!({
+            "status": status,
+            "latencies": self.metrics.latencies(),
+            "refused": self.rejections.recent.counts(),
+        }))
     }
 
     /// Returns the server task's report, plus the parts that the server task does not have or must not block

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
+use super::recent_refusals::RecentRefusals;
 use super::{Labels, PREFIX};
 
 const LOG_BURST_MAX: u32 = 20;
@@ -91,6 +92,7 @@ pub(crate) struct Rejections {
     pub peers: RejectionCounter,
     /// Client connections and requests.
     pub clients: RejectionCounter,
+    pub recent: RecentRefusals,
     requests: Family<Labels<1>, Counter>,
     connections: Family<Labels<1>, Counter>,
 }

@@ -42,6 +42,8 @@ pub struct DiskSpace {
     last_check: Mutex<Option<(Instant, u64)>>,
     /// When a large batch was last rejected, and the space that it needed.
     last_rejection: Mutex<Option<(Instant, u64)>>,
+    /// When any update was last refused for lack of space.
+    last_shortage: Mutex<Option<Instant>>,
 }
 
 impl DiskSpace {
@@ -53,6 +55,7 @@ impl DiskSpace {
             disk_bytes,
             last_check: Mutex::default(),
             last_rejection: Mutex::default(),
+            last_shortage: Mutex::default(),
         }
     }
 
@@ -93,6 +96,21 @@ impl DiskSpace {
             .map_or(0, |(_, bytes)| bytes)
     }
 
+    pub fn note_shortage(&self) {
+        *self.last_shortage.lock() = Some(Instant::now());
+    }
+
+    /// Returns whether an update has recently been refused for lack of space.
+    pub fn is_short(&self) -> bool {
+        self.last_shortage
+            .lock()
+            .is_some_and(|at| at.elapsed() < REJECTION_SPAN)
+    }
+
+    pub fn used_bytes(&self) -> Option<u64> {
+        measure(&self.dir).map(|disk| disk.used)
+    }
+
     pub fn free_bytes(&self) -> u64 {
         measure(&self.dir).map_or(0, |disk| disk.free)
     }
@@ -116,7 +134,7 @@ impl DiskSpace {
             return AllowedUpdates::Everything;
         }
 
-        let Some(DiskUsage { total, free }) = measure(&self.dir) else {
+        let Some(DiskUsage { total, free, .. }) = measure(&self.dir) else {
             return AllowedUpdates::Everything;
         };
         *self.last_check.lock() = Some((now, free));
@@ -164,6 +182,7 @@ pub fn has_less_than(bytes: u64, path: &Path) -> bool {
 /// The size of a disk and its free space, in bytes.
 struct DiskUsage {
     total: u64,
+    used: u64,
     free: u64,
 }
 
@@ -172,6 +191,7 @@ fn measure(path: &Path) -> Option<DiskUsage> {
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
     Some(DiskUsage {
         total: bytes(disk.f_blocks),
+        used: bytes(disk.f_blocks.saturating_sub(disk.f_bfree)),
         free: bytes(disk.f_bavail),
     })
 }

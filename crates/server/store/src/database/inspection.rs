@@ -9,6 +9,8 @@ use super::{Database, EngineError, KEYSPACES, Keyspace, removals};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
     pub disk_bytes: u64,
+    /// The size of all files on the disk. Space that the file system reserves is neither used nor free.
+    pub used_bytes: Option<u64>,
     /// The free space that the store may use.
     pub free_bytes: u64,
     /// The free space below which the store rejects writes, including large ones that it has just rejected.
@@ -55,6 +57,7 @@ impl Database {
 
         DiskUsage {
             disk_bytes: shared.disk_space.disk_bytes(),
+            used_bytes: shared.disk_space.used_bytes(),
             free_bytes,
             // `free_min` is twice the threshold below which updates are rejected.
             needed_bytes: self.free_min() / 2 + shared.disk_space.rejected_bytes(),

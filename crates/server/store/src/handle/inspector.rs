@@ -35,6 +35,14 @@ impl Inspector {
         self.0.upgrade().is_some_and(|engine| engine.may_be_large(key))
     }
 
+    /// Returns whether the store has refused updates for lack of space in the last seconds, without reading
+    /// the disk.
+    pub fn is_short_of_space(&self) -> bool {
+        self.0
+            .upgrade()
+            .is_some_and(|engine| engine.db.disk_space().is_short())
+    }
+
     /// Returns the key counts without reading the disk, or `None` until the store has built its Merkle trees.
     pub fn key_counts(&self) -> Option<KeyCounts> {
         self.0.upgrade()?.key_counts()

@@ -104,10 +104,12 @@ impl Committer {
             match self.engine.db.allowed_updates() {
                 AllowedUpdates::Everything => {}
                 AllowedUpdates::Nothing => {
+                    engine.db.disk_space().note_shortage();
                     self.refuse(&updates);
                     return;
                 }
                 allowed => {
+                    engine.db.disk_space().note_shortage();
                     // Space is short, so the batch is rebuilt from the updates that may use the reserve.
                     batch = Batch::new(&engine);
                     applied = apply_allowed(&mut batch, &updates, allowed);
@@ -126,6 +128,7 @@ impl Committer {
             Ok(()) => {}
             // The disk is full, and the failed commit has changed nothing.
             Err(EngineError::NoRoom) => {
+                engine.db.disk_space().note_shortage();
                 self.refuse(&updates);
                 return;
             }

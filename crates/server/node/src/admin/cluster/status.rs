@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{ChangeReport, Liveness, MemberState, Names, RingPhase, changes};
 use crate::admin::capacity::Holding;
 use crate::config::addresses::Addresses;
+use crate::config::endpoint::Endpoint;
 use crate::health::verdict::describe_loss;
 
 /// What one node knows about its cluster: the response to `GET /cartwheel/cluster`.
@@ -97,7 +98,40 @@ pub struct TransferReport {
     pub done: usize,
 }
 
+impl MemberReport {
+    /// Returns whether other machines cannot reach the member at its client `address`. A loopback address is
+    /// usable only in a single-machine cluster, where the peer address is a loopback address too.
+    pub fn is_local_only(&self, address: &str) -> bool {
+        is_loopback(address) && !self.peer.as_deref().is_some_and(is_loopback)
+    }
+}
+
+fn is_loopback(address: &str) -> bool {
+    let ip = address
+        .parse::<Endpoint>()
+        .ok()
+        .and_then(|endpoint| endpoint.ip());
+    address.starts_with("localhost:") || ip.is_some_and(|ip| ip.is_loopback())
+}
+
 impl ClusterReport {
+    /// Returns the names of the nodes that have asked to join, and that no staged change adds.
+    pub fn waiting_to_join(&self) -> impl Iterator<Item = &str> {
+        let joining = self
+            .members
+            .iter()
+            .filter(|member| member.status == MemberState::Joining);
+        joining
+            .map(|member| member.name.as_str())
+            .filter(|name| !self.is_staged(name))
+    }
+
+    fn is_staged(&self, name: &str) -> bool {
+        self.staged
+            .iter()
+            .any(|change| change.node == name || change.with.as_deref() == Some(name))
+    }
+
     /// Returns the message of the `data_lost` check, if partitions are lost.
     pub fn loss(&self) -> Option<String> {
         describe_loss(self.lost_partitions.as_ref()?.len(), self.ring.owners.len())

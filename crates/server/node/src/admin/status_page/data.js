@@ -2,26 +2,29 @@
 
 /**
  * @typedef {{ all: number, done: number }} Progress
- * @typedef {{ name: string, status: string, seen: string, zone: string, owns: number, owns_next: number, recovering: boolean,
+ * @typedef {{ name: string, peer: string | null, status: string, seen: string, zone: string, owns: number, owns_next: number, recovering: boolean,
  *   transfers: Progress }} Member
  * @typedef {{ epoch: number, phase: string, n: number, homes: string[][], next_owners: string[] | null }} RingView
  * @typedef {{ cluster: string, node: string, ring: RingView, members: Member[], staged: { node: string, change: string }[],
  *   transfers: Progress }} ClusterView
- * @typedef {{ disk_bytes: number, free_bytes: number, needed_bytes: number, store_bytes: number, damaged_files: number,
+ * @typedef {{ disk_bytes: number, used_bytes?: number | null, free_bytes: number, needed_bytes: number, store_bytes: number, damaged_files: number,
  *   keys: number | null }} Disk
  * @typedef {{ what: string, after_ms: number, took_ms: number, is_answered: boolean }} Wait
  * @typedef {{ ended_at_ms: number, operation: string, key: string, outcome: string, took_ms: number, waits: Wait[] }} SlowRequest
  * @typedef {{ offset_us: number, error_us: number }} ClockOffset
  * @typedef {{ name: string, state: string, message?: string }} Check
- * @typedef {{ health?: { checks: Check[] }, serves: boolean, held_back?: string,
- *   suspected: string[], recovering: number, handoff_open: number, disk: Disk | null,
+ * @typedef {{ health?: { checks: Check[] }, recovering: number, disk: Disk | null,
  *   hints: { home: string, keys: number, bytes: number }[], memory: { bytes: number, limit_bytes: number } | null,
- *   peers: { name: string, clock: ClockOffset | null }[], certificates: { file: string, subject: string, days_left: number }[],
+ *   peers: { name: string, clock: ClockOffset | null }[],
  *   flight: { failed: string | null, replayable?: boolean, lasts_seconds?: number | null } | null,
  *   slow_requests: { limit_ms: number, total: number, latest: SlowRequest[] } }} NodeStatus
  * @typedef {{ count: number, us_median: number, us_99: number, us_100: number }} Latency
- * @typedef {{ status?: NodeStatus, latencies?: { get: Latency, put: Latency }, error?: string }} Summary
- * @typedef {{ cluster: ClusterView, nodes: Record<string, Summary> }} Overview
+ * @typedef {{ status?: NodeStatus, latencies?: { get: Latency, put: Latency }, refused?: Record<string, number>,
+ *   error?: string }} Summary
+ * @typedef {{ level: "problem" | "warning" | "note", lines: string[], advice: { step: string, manual: string } | null,
+ *   check: string | null, members: string[] }} Finding
+ * @typedef {{ cluster: ClusterView, nodes: Record<string, Summary>, pages: Record<string, string>, findings: Finding[],
+ *   waits: string[] }} Overview
  *
  * @typedef {{ node: string, is_home: boolean, state: string, error: string | null, versions: string[], lacks: string[],
  *   vector_clock: string[], hints: string[] }} Replica
@@ -33,15 +36,29 @@
 /** The node itself waits 3 seconds for the other members. */
 const FETCH_TIMEOUT_MS = 10_000;
 
+const NOT_RESPONDING = "The node that serves this page is not responding.";
+
+export class LoginError extends Error {}
+
 /** The path is relative, so that the page also works behind a proxy. @param {string} path */
 export async function load(path) {
   const address = new URL(path, location.origin + location.pathname);
   const response = await fetch(address, { signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) }).catch(() => {
-    throw new Error("The node that serves this page is not responding.");
+    throw new Error(NOT_RESPONDING);
   });
-  if (response.ok) return response.json();
-  const isJson = response.headers.get("content-type") === "application/json";
-  throw new Error(isJson ? (await response.json()).message : `${response.status}: ${await response.text()}`);
+  if (response.status === 401) throw new LoginError("The node no longer accepts your login. Reload the page to log in again.");
+
+  const type = response.headers.get("content-type") ?? "";
+  if (type.startsWith("application/json")) {
+    const body = await response.json().catch(() => {
+      throw new Error(NOT_RESPONDING);
+    });
+    if (response.ok) return body;
+    throw new Error(body.message);
+  }
+  // Proxies and Riak's API describe errors in HTML.
+  const text = type.startsWith("text/plain") ? (await response.text()).trim() : response.statusText;
+  throw new Error(`The response was ${response.status}: ${text}.`);
 }
 
 /** Returns the members that have answered. @param {Overview} overview @returns {[string, NodeStatus][]} */

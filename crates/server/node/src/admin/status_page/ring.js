@@ -4,6 +4,7 @@ import { presentMembers, summaryOf } from "./data.js";
 import { counted, element, note, shape, show, span } from "./dom.js";
 
 /** @import { Overview } from "./data.js" */
+/** @import { Child } from "./dom.js" */
 
 const COLOURS = 8;
 const [OUTER, INNER] = [150, 72];
@@ -18,6 +19,9 @@ function classesOf(overview, name) {
 
 /** @param {Overview} overview @param {string} name */
 export const named = (overview, name) => span("", span(`swatch ${classesOf(overview, name)}`), name);
+
+/** Links to a member's own status page, if other machines can open it. @param {Overview} overview @param {string} name @param {Child} text */
+export const pageLink = ({ pages }, name, text) => (Object.hasOwn(pages, name) ? element("a", { href: pages[name] }, text) : text);
 
 /** @param {number} partition @param {number} partitions @param {number} outer @param {number} inner */
 function sector(partition, partitions, outer, inner) {

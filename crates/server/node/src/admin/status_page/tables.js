@@ -2,9 +2,10 @@
 
 import { answered, failedChecks, hasFailed, presentMembers, summaryOf } from "./data.js";
 import { bar, byId, count, counted, element, note, show, size, span, table, timeOfDay } from "./dom.js";
-import { named } from "./ring.js";
+import { LEVEL_COLOURS, withCode } from "./findings.js";
+import { named, pageLink } from "./ring.js";
 
-/** @import { Latency, Member, NodeStatus, Overview, SlowRequest } from "./data.js" */
+/** @import { Disk, Latency, Member, NodeStatus, Overview, SlowRequest } from "./data.js" */
 /** @import { Child } from "./dom.js" */
 
 const SLOW_ROWS_MAX = 12;
@@ -12,8 +13,8 @@ const SLOW_ROWS_MAX = 12;
 /** @param {Overview} overview */
 export function showTables(overview) {
   const rows = presentMembers(overview).map((member) => memberRow(overview, member));
-  show("members", table(["node", "status", `seen by ${overview.cluster.node}`, "zone", "#owns", "~health", "#keys", "#memory", "#clock ahead"], rows));
-  showLatencies(overview);
+  show("members", table(["node", "peer address", "status", `seen by ${overview.cluster.node}`, "zone", "#owns", "~health", "#keys", "#memory", "#clock ahead"], rows));
+  showRequests(overview);
   showDisks(overview);
   showTransfers(overview);
   showHints(overview);
@@ -22,32 +23,41 @@ export function showTables(overview) {
 }
 
 /** @param {Overview} overview @param {Member} member @returns {Child[]} */
-function memberRow(overview, { name, status, seen, zone, owns, owns_next }) {
+function memberRow(overview, { name, peer, status, seen, zone, owns, owns_next }) {
   const summary = summaryOf(overview, name);
   const colour = { self: "green", alive: "green", suspected: "red", down: "red" }[seen] ?? "";
-  const row = [named(overview, name), status, span(colour, seen), zone || "-", owns === owns_next ? `${owns}` : `${owns} → ${owns_next}`];
+  const row = [pageLink(overview, name, named(overview, name)), peer ?? "-", status, span(colour, seen), zone || "-", owns === owns_next ? `${owns}` : `${owns} → ${owns_next}`];
   if (summary?.error) return [...row, span("red", "no answer")];
   const [keys, memory] = [summary?.status?.disk?.keys, summary?.status?.memory];
   const clock = summaryOf(overview, overview.cluster.node)?.status?.peers.find((peer) => peer.name === name)?.clock;
   const offset = clock ? `${count(Math.round(clock.offset_us / 1e3) || 0)} ± ${Math.ceil(clock.error_us / 1e3)} ms` : "-";
-  return [...row, healthCell(summary?.status), typeof keys === "number" ? count(keys) : "-", memory ? size(memory.bytes) : "-", offset];
+  return [...row, healthCell(overview, name), typeof keys === "number" ? count(keys) : "-", memory ? size(memory.bytes) : "-", offset];
 }
 
-/** @param {NodeStatus | undefined} status */
-function healthCell(status) {
+/** @param {Overview} overview @param {string} name */
+function healthCell(overview, name) {
+  const status = summaryOf(overview, name)?.status;
   if (!status) return "-";
-  if (!status.health) return "unknown";
-  const failed = failedChecks(status).map(({ name }) => name);
-  return failed.length > 0 ? span("red", failed.join(", ")) : span("green", "ok");
+  const failed = failedChecks(status).map((check) => check.name);
+  if (failed.length === 0) return status.health ? span("green", "ok") : "unknown";
+  const worst = overview.findings.find(({ check, members }) => check && members.includes(name));
+  return span(LEVEL_COLOURS[worst?.level ?? "problem"], failed.join(", "));
 }
 
 /** @param {Overview} overview */
-function showLatencies(overview) {
+function showRequests(overview) {
   const cells = (/** @type {Latency} */ latency) => [count(latency.count), ...[latency.us_median, latency.us_99].map((us) => (latency.count ? (us / 1e3).toFixed(1) : "-"))];
-  const rows = Object.entries(overview.nodes).map(([name, { latencies }]) =>
-    latencies ? [name, ...cells(latencies.get), ...cells(latencies.put)] : [name, span("red", "no answer")],
+  const rows = Object.entries(overview.nodes).map(([name, { latencies, refused }]) =>
+    latencies ? [name, refusedCell(refused), ...cells(latencies.get), ...cells(latencies.put)] : [name, span("red", "no answer")],
   );
-  show("latencies", table(["node", "#gets", "#median", "#99%", "#puts", "#median", "#99%"], rows));
+  show("requests", table(["node", "#refused", "#gets", "#median", "#99%", "#puts", "#median", "#99%"], rows));
+}
+
+/** @param {Record<string, number> | undefined} refused */
+function refusedCell(refused) {
+  if (!refused) return "unknown";
+  const total = Object.values(refused).reduce((sum, requests) => sum + requests, 0);
+  return span(total > 0 ? "red" : "", count(total));
 }
 
 /** @param {Overview} overview */
@@ -55,26 +65,29 @@ function showDisks(overview) {
   const rows = Object.entries(overview.nodes).map(([name, { status }]) => {
     const disk = status?.disk;
     if (!disk) return [name, span("red", "no answer")];
-    const used = 1 - disk.free_bytes / Math.max(disk.disk_bytes, 1);
-    const use = span("", bar(0, used, hasFailed(status, "disk_nearly_full") ? "red" : ""), `${Math.round(100 * used)}%`);
-    return [name, use, size(disk.free_bytes), size(disk.disk_bytes), size(disk.store_bytes)];
+    return [name, usedCell(disk, hasFailed(status, "disk_nearly_full") ? "red" : ""), size(disk.free_bytes), size(disk.disk_bytes), size(disk.store_bytes)];
   });
   show("disks", table(["node", "used", "#free", "#size", "#store"], rows));
 }
 
+/** As in `df`, space that the file system reserves is left out, and the share is rounded up. @param {Disk} disk @param {string} colour */
+function usedCell({ used_bytes, free_bytes }, colour) {
+  if (typeof used_bytes !== "number") return "unknown";
+  const used = used_bytes / Math.max(used_bytes + free_bytes, 1);
+  return span("", bar(0, used, colour), `${Math.ceil(100 * used)}%`);
+}
+
 /** @param {Overview} overview */
 function showTransfers(overview) {
-  const { members, staged, ring } = overview.cluster;
-  const fetching = members.filter(({ transfers }) => transfers.all > 0).map(({ name, transfers: { all, done } }) =>
-    element("p", {}, bar(0, done / all), `${name} has fetched ${done} of ${counted(all, "partition")}.`),
-  );
+  const { staged, ring, transfers: { all, done } } = overview.cluster;
+  const progress = all > 0 ? [bar(0, done / all), `${done} of ${counted(all, "transfer")} done, `] : [];
+  const change = ring.phase === "settled" ? [] : [element("p", {}, ...progress, ring.phase)];
   const sentences = [
-    ...(ring.phase === "settled" ? [] : [`The ring is changing: ${ring.phase}.`]),
-    ...answered(overview).filter(([, status]) => status.handoff_open > 0).map(([name, status]) => `${name} is checking ${counted(status.handoff_open, "partition")} for handoff.`),
+    ...overview.waits.map((wait) => `Waiting: ${wait}.`),
     ...answered(overview).filter(([, status]) => status.recovering > 0).map(([name, status]) => `${name} is recovering ${counted(status.recovering, "partition")}.`),
     ...staged.map(({ node, change }) => `Staged, but not committed: ${change} ${node}.`),
   ];
-  const parts = [...fetching, ...sentences.map((sentence) => element("p", {}, sentence))];
+  const parts = [...change, ...sentences.map((sentence) => element("p", {}, ...withCode(sentence)))];
   show("transfers", ...(parts.length > 0 ? parts : [none(overview)]));
 }
 

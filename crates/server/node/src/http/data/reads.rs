@@ -85,7 +85,7 @@ impl ClientConnection {
         }
         let read = gets.iter().zip(results);
         let read = read.take_while(|(_, result)| size_of_dropped_value(result).is_none());
-        let answers = read.map(|((key, _), result)| answer_of(key, result));
+        let answers = read.map(|((key, _), result)| answer_of(&self.api, key, result));
         answers.collect::<Result<_, _>>().map(Batch::Read)
     }
 }
