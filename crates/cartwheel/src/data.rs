@@ -2,6 +2,7 @@
 
 mod bucket;
 mod doubts;
+mod erase;
 mod export;
 mod export_file;
 mod from_backup;
@@ -11,6 +12,7 @@ pub mod names;
 mod object;
 mod pages;
 mod replicas;
+mod top;
 mod write;
 
 use crate::common::access::Connected;
@@ -35,6 +37,15 @@ pub enum Command {
     ///
     /// Exits with status 3 if the key had no value.
     Delete(Connected<write::DeleteArgs>),
+    /// Delete keys, and remove their values from the files of every member.
+    ///
+    /// This compacts every member's whole store and deletes its flight recordings, so give all keys of a bucket
+    /// at once. Every member must be up. A key's name stays as long as its tombstone: run the command again
+    /// after `tombstone_retention_ms` to remove that too. Backups and logs are not changed.
+    ///
+    /// Exit status: 0 if the values are erased, 1 if they are not, 2 on bad input, 3 if they are erased except
+    /// for what is marked NOT ERASED, such as backups on the nodes.
+    Erase(Connected<erase::Args>),
     /// List the keys in a bucket, in sorted order.
     ///
     /// Fails if keys could be missed, because too many of their replicas are unavailable. See --allow-partial.
@@ -43,6 +54,14 @@ pub enum Command {
     ///
     /// Fails if keys could be missed, because too many of their replicas are unavailable. See --allow-partial.
     Bucket(Connected<bucket::Args>),
+    /// Show the largest buckets and keys, and the hottest keys.
+    ///
+    /// For a few seconds, the members count their clients' requests, and read one replica of each key. If they
+    /// cannot read all keys in that time, the sizes come from a sample, and the output says so. It requires
+    /// permission to list the keys of any bucket.
+    ///
+    /// Exit status: 0 on success, 1 if the request failed, 2 on bad input, 3 if a member is not included.
+    Top(Connected<top::Args>),
     /// Show a key on each of its replicas: versions, vector clocks, hints and differences.
     ///
     /// This command is read-only and does not trigger read repair. It requires permission to get the key.
@@ -87,6 +106,12 @@ pub fn run(command: Command) -> CommandResult {
             let client = own.partial.apply_to(access.client_with_failover()?);
             own.check_can_confirm()?;
             run_command(bucket::run(&client, own, json))
+        }
+        Command::Erase(Connected { own, json, access }) => {
+            run_command(erase::run(&access.client_with_failover()?, &own, json))
+        }
+        Command::Top(Connected { own, json, access }) => {
+            run_command(top::run(&access.client_with_failover()?, &own, json))
         }
         Command::Object(args) => replicas::run(&args)?,
         Command::Export(Connected { own, json, access }) => {

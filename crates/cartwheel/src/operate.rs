@@ -4,7 +4,7 @@ mod admin;
 mod backup;
 mod bench;
 mod cert;
-mod cluster;
+pub mod cluster;
 mod config;
 mod dev;
 mod init;

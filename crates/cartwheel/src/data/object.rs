@@ -52,6 +52,12 @@ pub fn bucket_path(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
     format!("/types/{bucket_type}{bucket}")
 }
 
+pub fn replicas_path(bucket: &Bucket, key: &UserBytes) -> String {
+    let [bucket_type, bucket, key] =
+        [&bucket.bucket_type, &bucket.name, key].map(|name| percent_encode(&name.0, NON_ALPHANUMERIC));
+    format!("/replicas?type={bucket_type}&bucket={bucket}&key={key}")
+}
+
 pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     std::str::from_utf8(headers.get(name)?.as_bytes()).ok()
 }
@@ -166,6 +172,10 @@ impl Target {
     pub fn path(&self, kind: &str) -> String {
         let key = percent_encode(&self.name.0, NON_ALPHANUMERIC);
         format!("{}/{kind}/{key}", self.bucket_path())
+    }
+
+    pub fn replicas_path(&self) -> String {
+        replicas_path(&self.bucket, &self.name)
     }
 
     pub fn data_type_path(&self) -> String {

@@ -2,9 +2,8 @@
 
 use anyhow::Result;
 use cartwheel_node::{ObjectReport, ReplicaState, VersionReport};
-use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
-use super::object::KeyArgs;
+use super::object::{KeyArgs, replicas_path};
 use crate::common::output::{CommandResult, print_line, success_if, to_json};
 use crate::common::table::Table;
 use crate::common::{access, client};
@@ -40,10 +39,7 @@ async fn find(node: &client::Client, KeyArgs { bucket, name, names }: &KeyArgs) 
     let mut first = None;
     for bucket in names.buckets(bucket) {
         for key in names.meanings(name) {
-            let [bucket_type, bucket, key] = [&bucket.bucket_type, &bucket.name, &key]
-                .map(|name| percent_encode(&name.0, NON_ALPHANUMERIC));
-            let path = format!("/replicas?type={bucket_type}&bucket={bucket}&key={key}");
-            match node.get::<ObjectReport>(&path).await {
+            match node.get::<ObjectReport>(&replicas_path(&bucket, &key)).await {
                 Ok(report) if !report.versions.is_empty() => return Ok(report),
                 other => first = first.or(Some(other)),
             }

@@ -319,17 +319,9 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
     } = args;
     let target = &target.find_for_write(client).await?;
 
-    let found = match vclock {
-        Some(_) => None,
-        None => target
-            .read_for_delete(client)
-            .await
-            .map_err(|why| anyhow!("{why}; nothing was deleted"))?,
-    };
-    let is_deleted = match found {
-        Some(found) if found.versions.is_empty() => false,
-        Some(found) => send_delete(client, target, w.as_deref(), found.vclock.as_deref()).await?,
-        None => send_delete(client, target, w.as_deref(), vclock.as_deref()).await?,
+    let is_deleted = match vclock {
+        Some(vclock) => send_delete(client, target, w.as_deref(), Some(vclock)).await?,
+        None => delete_all_versions(client, target, w.as_deref()).await?,
     };
 
     if json {
@@ -349,6 +341,16 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
     } else {
         NOT_FOUND.into()
     })
+}
+
+/// Deletes the versions that a read finds. Returns `false` if there is no value among them.
+pub async fn delete_all_versions(client: &Client, target: &Target, w: Option<&str>) -> Result<bool> {
+    let found = target.read_for_delete(client).await;
+    match found.map_err(|why| anyhow!("{why}; nothing was deleted"))? {
+        Some(found) if found.versions.is_empty() => Ok(false),
+        Some(found) => send_delete(client, target, w, found.vclock.as_deref()).await,
+        None => send_delete(client, target, w, None).await,
+    }
 }
 
 /// Returns `false` if the node read the key itself and found no value.

@@ -6,7 +6,7 @@ pub mod show;
 mod space;
 pub mod status;
 mod transfers;
-mod upkeep;
+pub mod upkeep;
 mod warnings;
 
 use std::process::ExitCode;
@@ -158,7 +158,13 @@ enum Command {
     /// Reclaim the disk space of the node's deleted and overwritten values now.
     ///
     /// Unless `flight_values` is set, this also deletes earlier flight recordings that contain values.
-    Compact,
+    ///
+    /// To make sure that no member keeps the value of a key, use `cartwheel erase`.
+    Compact {
+        /// Compact all members concurrently. Exits with status 1 unless all of them succeed.
+        #[arg(long)]
+        all: bool,
+    },
     /// Copy the node's data to its backup directory while it keeps serving requests.
     ///
     /// To copy the whole cluster to this machine instead, use `cartwheel backup create`.
@@ -194,8 +200,8 @@ impl Share {
 impl Command {
     fn is_about_one_node(&self) -> bool {
         match self {
-            Self::Ready | Self::Reload | Self::Scrub | Self::Compact => true,
-            Self::Backup { all, .. } => !all,
+            Self::Ready | Self::Reload | Self::Scrub => true,
+            Self::Backup { all, .. } | Self::Compact { all } => !all,
             Self::OkToStop(args) => args.name.is_none(),
             _ => false,
         }
@@ -234,7 +240,8 @@ async fn run_command(Args { command, json, .. }: Args, client: &Client) -> Resul
         Command::AcceptLoss => accept_loss(client, json).await,
         Command::Reload => print_result(json, &client.post("/cartwheel/reload", &()).await?, show::reload),
         Command::Scrub => upkeep::scrub(client, json).await,
-        Command::Compact => upkeep::compact(client, json).await,
+        Command::Compact { all: false } => upkeep::compact(client, json).await,
+        Command::Compact { all: true } => upkeep::compact_all(client, json).await,
         Command::Backup { name, all: false } => backup::back_up_node(client, name, json).await,
         Command::Backup { name, all: true } => backup::back_up_all(client, &name, json).await,
 

@@ -48,5 +48,5 @@ pub use recording::{BootRecording, FindError, RecordingSet, find};
 pub use redact::redact;
 pub use repeated_values::WrittenValues;
 pub use replay::{Difference, Outcome, ReplayStep, re_execute};
-pub use ring::{default_bytes_max, delete_values};
+pub use ring::{default_bytes_max, delete_all, delete_values};
 pub use summary::{Summary, SummaryKind};

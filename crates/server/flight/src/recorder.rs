@@ -11,7 +11,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, TrySendError, channel, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use crate::digest::OutputDigest;
 use crate::entry::{BootStart, Entries, Origin, Values};
 use crate::redact::redact_input;
 use crate::summary::Summarizer;
-use crate::writer::{Writer, segment_bytes, segment_span};
+use crate::writer::{Job, Writer, segment_bytes, segment_span};
 
 const BATCHES_MAX: usize = 4_096;
 /// The maximum size of the inputs queued for writing, in bytes.
@@ -100,7 +100,7 @@ pub struct Recorder {
     bases_since: Instant,
     limits: Limits,
     /// The queue to the writer thread. `None` only while the recorder is being dropped.
-    queue: Option<SyncSender<Entries>>,
+    queue: Option<SyncSender<Job>>,
     writer: Option<JoinHandle<()>>,
     gauges: Arc<Gauges>,
 }
@@ -134,11 +134,11 @@ impl Recorder {
             ..Gauges::default()
         });
         let writer = Writer::begin(dir, limits, origin, birth, Arc::clone(&gauges))?;
-        let (queue, batches) = sync_channel(BATCHES_MAX);
+        let (queue, jobs) = sync_channel(BATCHES_MAX);
         #[expect(clippy::disallowed_methods, reason = "the node watches `has_lost_its_thread`")]
         let writer = std::thread::Builder::new()
             .name("flight".into())
-            .spawn(move || tracing::debug_span!("task", task = "flight").in_scope(|| writer.run(&batches)))?;
+            .spawn(move || tracing::debug_span!("task", task = "flight").in_scope(|| writer.run(&jobs)))?;
 
         Ok(Self {
             values,
@@ -290,9 +290,9 @@ impl Recorder {
 
         self.gauges.queued.fetch_add(bytes, Ordering::Relaxed);
         let sent = if is_full {
-            Err(TrySendError::Full(batch))
+            Err(TrySendError::Full(Job::Write(batch)))
         } else {
-            queue.try_send(batch)
+            queue.try_send(Job::Write(batch))
         };
         let Err(error) = sent else {
             return RecordOutcome::Yes;
@@ -313,6 +313,22 @@ impl Recorder {
         self.deltas = DeltaWriter::default().sharing_request_ids();
         self.dependent_bytes = 0;
         self.batch.needs_bases = false;
+    }
+
+    /// Has the writer thread delete all segments, with everything that has been recorded so far. This boot
+    /// cannot be replayed afterwards. The channel closes without a result if the thread has stopped.
+    pub fn discard(&mut self) -> Receiver<io::Result<()>> {
+        _ = self.flush();
+        self.forget_bases();
+
+        let (result, receiver) = channel();
+        if let Some(queue) = &self.queue
+            && let Err(TrySendError::Full(Job::Discard(_, result))) =
+                queue.try_send(Job::Discard(self.now, result))
+        {
+            _ = result.send(Err(io::Error::other("the recorder cannot keep up with the disk")));
+        }
+        receiver
     }
 
     /// Changes [`Limits::free_min`].

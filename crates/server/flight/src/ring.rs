@@ -29,12 +29,23 @@ pub fn default_bytes_max(dir: &Path) -> u64 {
 
 /// Deletes the segments in `dir` that may contain values. No recorder may be writing such a segment there.
 pub fn delete_values(dir: &Path) -> io::Result<()> {
+    delete_matching(dir, |path| {
+        read_head(path).is_ok_and(|head| head.origin.values != Values::None)
+    })
+}
+
+/// Deletes all segments in `dir`. No recorder may be writing there.
+pub fn delete_all(dir: &Path) -> io::Result<()> {
+    delete_matching(dir, |_| true)
+}
+
+fn delete_matching(dir: &Path, matches: impl Fn(&Path) -> bool) -> io::Result<()> {
     if !dir.exists() {
         return Ok(());
     }
 
     for (_, path) in segments(dir)? {
-        if read_head(&path).is_ok_and(|head| head.origin.values != Values::None) {
+        if matches(&path) {
             delete(&path)?;
         }
     }
@@ -152,6 +163,12 @@ impl Ring {
             self.delete_oldest()?;
         }
         Ok(())
+    }
+
+    /// Deletes all segments except the current one, including any that an earlier failure has left behind.
+    pub fn delete_earlier(&mut self) -> io::Result<()> {
+        self.segments.retain(|segment| segment.number + 1 == self.next);
+        delete_matching(&self.dir, |path| number_of(path) != self.next.checked_sub(1))
     }
 
     pub fn keep_free(&mut self, bytes: u64) {

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::Receiver;
+use std::sync::mpsc::{Receiver, Sender};
 use std::time::Duration;
 
 use cartwheel_core::time::Now;
@@ -32,6 +32,13 @@ pub(crate) fn segment_bytes(limits: Limits) -> u64 {
 
 pub(crate) fn segment_span(limits: Limits) -> Option<Duration> {
     limits.age_max.map(|age| age / SEGMENTS)
+}
+
+#[derive(Debug)]
+pub(crate) enum Job {
+    Write(Entries),
+    /// Deletes everything that has been written, and reports the result.
+    Discard(Now, Sender<io::Result<()>>),
 }
 
 #[derive(Debug)]
@@ -112,11 +119,15 @@ impl Writer {
         self.gauges
             .written
             .fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        self.update_gauges();
+        Ok(())
+    }
+
+    fn update_gauges(&self) {
         // This boot has begun `place + 1` segments, and the oldest are deleted first.
         let has_rotated = self.ring.segment_count() <= self.head.place;
         self.gauges.has_rotated.store(has_rotated, Ordering::Relaxed);
         self.gauges.bytes.store(self.ring.bytes(), Ordering::Relaxed);
-        Ok(())
     }
 
     /// Writes `batch`. Starts a new segment if the current one is full, or if the inputs before the batch
@@ -181,10 +192,23 @@ impl Writer {
         self.write_head()
     }
 
+    fn discard(&mut self, now: Now, result: &Sender<io::Result<()>>) -> io::Result<()> {
+        self.begin_segment(self.next, now)?;
+        let deleted = self.ring.delete_earlier();
+        self.update_gauges();
+        // The caller may have stopped waiting.
+        _ = result.send(deleted);
+        Ok(())
+    }
+
     /// Writes batches until the recorder is dropped. On error, records the reason and stops the recorder.
-    pub fn run(mut self, batches: &Receiver<Entries>) {
-        for batch in batches {
-            if let Err(error) = self.write_frame(batch) {
+    pub fn run(mut self, jobs: &Receiver<Job>) {
+        for job in jobs {
+            let done = match job {
+                Job::Write(batch) => self.write_frame(batch),
+                Job::Discard(now, result) => self.discard(now, &result),
+            };
+            if let Err(error) = done {
                 _ = self.gauges.failed.set(error.to_string());
                 return;
             }

@@ -5,6 +5,7 @@ mod admin;
 mod backups;
 mod body;
 mod data;
+mod erasure;
 mod half_closed;
 mod header_names;
 pub(crate) mod health;

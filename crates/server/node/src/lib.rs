@@ -48,6 +48,7 @@ pub use admin::report::FlightReport;
 pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
+pub use admin::top;
 pub use admin::types::{TypeReport, TypeRequest};
 pub use cartwheel_riak::props::ignored::describe_ignored_props;
 pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory, raise_open_file_limit};

@@ -11,6 +11,7 @@ pub(crate) mod events;
 pub(crate) mod flight;
 mod health;
 pub(crate) mod hint_log;
+pub(crate) mod hot_keys;
 mod inquiries;
 pub(crate) mod large_reads;
 mod listings;
@@ -27,7 +28,7 @@ use std::time::Duration;
 
 pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
 use bytes::Bytes;
-use cartwheel_core::id::CallId;
+use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::import::Target;
 use cartwheel_core::membership::Metadata;
 use cartwheel_core::message::{LivenessMessage, Message};
@@ -48,8 +49,9 @@ pub(crate) use pause::PauseDetector;
 use tokio::sync::{mpsc, oneshot};
 
 use self::events::EventLog;
-use self::flight::Flight;
+use self::flight::{Discarding, Flight};
 use self::hint_log::HintLog;
+use self::hot_keys::{HotKeys, Window};
 use self::large_reads::LargeReads;
 use self::stopped::Stopped;
 use crate::admin::cluster::ClusterReport;
@@ -118,6 +120,10 @@ pub(crate) enum NodeRequest {
     Cluster(oneshot::Sender<ClusterReport>),
     Directory(oneshot::Sender<Directory>),
     Place(Key, oneshot::Sender<Result<KeyPlace, AdminError>>),
+    /// Asks for the homes that gets read from, for each partition.
+    Homes(oneshot::Sender<Result<Vec<Vec<NodeId>>, AdminError>>),
+    CountKeys(oneshot::Sender<Window>),
+    DiscardRecordings(oneshot::Sender<Option<Discarding>>),
     Admin(OperatorOp, AdminSender),
     PreferenceList(Key, oneshot::Sender<Vec<RpbBucketKeyPreflistItem>>),
     /// The response is `None` if clients cannot use the type.
@@ -176,6 +182,7 @@ pub(crate) struct Server {
     pub hint_log: HintLog,
     pub flight: Flight,
     pub slow: SlowRequests,
+    pub hot_keys: HotKeys,
     pub calls: BTreeMap<CallId, (Key, ReplySender)>,
     pub pauses: PauseDetector,
     pub admin_calls: BTreeMap<CallId, AdminCall>,
@@ -287,6 +294,7 @@ impl Server {
         for input in round.peer_inputs.drain(..) {
             self.on_peer_input(input);
         }
+        self.hot_keys.count(&round.client_calls);
         for client_call in round.client_calls.drain(..) {
             self.on_client_call(client_call);
         }
@@ -376,6 +384,9 @@ impl Server {
             }
             NodeRequest::Directory(answer) => drop(answer.send(self.directory())),
             NodeRequest::Place(key, answer) => drop(answer.send(self.place_of(&key))),
+            NodeRequest::Homes(answer) => drop(answer.send(self.homes_of_partitions())),
+            NodeRequest::CountKeys(answer) => drop(answer.send(self.hot_keys.open())),
+            NodeRequest::DiscardRecordings(answer) => drop(answer.send(self.flight.discard())),
             NodeRequest::Admin(op, answer) => self.on_operator_request(op, answer),
             NodeRequest::PreferenceList(key, answer) => drop(answer.send(self.preference_list_of(&key))),
             NodeRequest::Props(owner, answer) => drop(answer.send(self.props_of(&owner))),

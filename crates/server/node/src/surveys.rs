@@ -4,6 +4,7 @@
 mod capacity;
 mod own_state;
 mod standings;
+mod top;
 
 use std::collections::BTreeMap;
 
@@ -11,14 +12,13 @@ use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
 use crate::admin::backups::LastBackups;
 use crate::admin::error::AdminError;
 use crate::admin::health::MemberHealth;
 use crate::admin::replicas::{self, ObjectReport};
 use crate::clients::api::ClientApi;
-use crate::peers::inquiry::{Content, Directory, INQUIRY_TIMEOUT, InquiryError, Question, ask};
+use crate::peers::inquiry::{Content, Directory, Question, ask};
 use crate::server::NodeRequest;
 
 /// The maximum number of concurrent requests that fan out to all members. Any more have to wait.
@@ -29,18 +29,17 @@ impl ClientApi {
     pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
         let _permit = self.surveys.acquire().await;
 
-        let inquiries = join_all(directory.members.iter().map(|(node, peer)| async {
-            let content = match peer.as_deref() {
-                Some(peer) => ask(peer, &directory.credentials, &question).await,
-                None => Err(InquiryError::UnknownAddress),
-            };
-            (*node, content.map(|(content, _)| content))
-        }));
-        let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question.clone()));
+        let inquiries = join_all(
+            directory
+                .members
+                .iter()
+                .map(|(node, _)| async { (*node, directory.ask(*node, &question).await) }),
+        );
+        let own = question.in_time(self.reply_to(question.clone()));
         let (contents, own) = tokio::join!(inquiries, own);
 
         let mut contents = BTreeMap::from_iter(contents);
-        contents.insert(directory.me, own.unwrap_or(Err(InquiryError::TimedOut)));
+        contents.insert(directory.me, own);
         contents
     }
 

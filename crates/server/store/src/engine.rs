@@ -23,6 +23,7 @@ pub mod read_ahead;
 mod reading;
 mod recent;
 mod reindex;
+pub mod sample;
 mod scan;
 pub mod scrub;
 mod tombstones;

@@ -53,6 +53,7 @@ pub use backup::{Backup, BackupError};
 pub use database::{DiskUsage, LOG_FILTER};
 pub use directory::identity::Identity;
 pub use engine::fault::Faults;
+pub use engine::sample::SampleExtent;
 pub use engine::scrub::{ScrubProgress, ScrubSettings};
 pub use engine::trees::KeyCounts;
 pub use engine::{Indexing, PartitionStats};

@@ -1,5 +1,6 @@
 //! Everything that happens to a data directory before its workers start: opening, upgrades and repairs.
 
+mod copies;
 pub mod open;
 pub mod read_back;
 pub mod rebuild;

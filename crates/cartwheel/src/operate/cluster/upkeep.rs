@@ -1,4 +1,4 @@
-//! `cartwheel cluster scrub` and `compact` start a pass over one node's store and wait for it to finish.
+//! `cartwheel cluster scrub` and `compact` start a pass over a node's store and wait for it to finish.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -6,10 +6,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use cartwheel_node::{DiskReport, Report, RoundReport, Rounds};
 use indicatif::{HumanBytes, ProgressBar};
+use serde::Serialize;
 
 use crate::common::advice::next_command;
 use crate::common::client::Client;
-use crate::common::output::{counted, print_progress, print_result, progress_bar, success_if};
+use crate::common::output::{counted, print_progress, print_result, progress_bar, spinner, success_if};
+use crate::common::survey::{NodeSurvey, join_in_order, members};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Generous, because a node that finds damage reopens its store and does not respond in the meantime.
@@ -46,25 +48,78 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
 pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
     let bar = progress_bar(None, "{spinner} compacting ({elapsed}) {msg}");
     let Pass {
-        node,
-        number,
-        before,
-        after,
-    } = run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
+        node, before, after, ..
+    } = compact_node(client, &bar).await?;
+    print_result(json, &after, |_| compacted(&node, &before, &after))
+}
 
-    if after.last_successful_compaction < number {
-        bail!(
-            "{node} could not compact its store completely, with {} free; its log has the cause. If it lacks \
-             space, free some and try again",
-            HumanBytes(after.free_bytes)
-        );
+pub async fn compact_all(client: &Client, json: bool) -> Result<ExitCode> {
+    let all = compact_members(client, &members(client).await?).await;
+    print_result(json, &all, |all| {
+        Vec::from_iter(all.iter().map(MemberCompaction::line)).join("\n")
+    })?;
+    Ok(success_if(all.iter().all(|member| member.error.is_none())))
+}
+
+#[derive(Serialize)]
+pub struct MemberCompaction {
+    pub node: String,
+    before: Option<DiskReport>,
+    after: Option<DiskReport>,
+    pub error: Option<String>,
+}
+
+impl MemberCompaction {
+    /// `client` is an error if the node did not respond to the survey.
+    async fn run(node: String, client: Result<Client>) -> Self {
+        let pass = async { compact_node(&client?, &ProgressBar::hidden()).await }.await;
+        let error = pass.as_ref().err().map(ToString::to_string);
+        let (before, after) = pass.ok().map(|pass| (pass.before, pass.after)).unzip();
+        Self {
+            node,
+            before,
+            after,
+            error,
+        }
     }
 
+    fn line(&self) -> String {
+        match (&self.before, &self.after) {
+            (Some(before), Some(after)) => compacted(&self.node, before, after),
+            _ => format!(
+                "{} was not compacted: {}",
+                self.node,
+                self.error.as_deref().unwrap_or_default()
+            ),
+        }
+    }
+}
+
+pub async fn compact_members(client: &Client, members: &[NodeSurvey]) -> Vec<MemberCompaction> {
+    let _bar = spinner("compacting all members");
+    let compactions = members
+        .iter()
+        .map(|member| MemberCompaction::run(member.name.clone(), member.client(client)));
+    join_in_order(compactions).await
+}
+
+async fn compact_node(client: &Client, bar: &ProgressBar) -> Result<Pass> {
+    let pass = run(client, "/cartwheel/compact", bar, |disk| disk.compactions).await?;
+    if pass.after.last_successful_compaction < pass.number {
+        bail!(
+            "{} could not compact its store completely, with {} free; its log has the cause. If it lacks \
+             space, free some and try again",
+            pass.node,
+            HumanBytes(pass.after.free_bytes)
+        );
+    }
+    Ok(pass)
+}
+
+fn compacted(node: &str, before: &DiskReport, after: &DiskReport) -> String {
     // The files also include replaced tables that a reader still holds, and the output of the next merge.
     let [old_size, new_size] = [before, after].map(|disk| HumanBytes(disk.data_bytes));
-    print_result(json, &after, |_| {
-        format!("compacted the store of {node} from {old_size} to {new_size}, without its journal")
-    })
+    format!("compacted the store of {node} from {old_size} to {new_size}, without its journal")
 }
 
 /// A scrub or compaction that has ended.

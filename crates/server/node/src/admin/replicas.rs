@@ -83,6 +83,10 @@ pub struct VersionReport {
     pub content_type: Option<String>,
     /// The start of the value, with unprintable characters escaped.
     pub preview: Option<String>,
+    /// Whether it keeps the totals of counters that it has replaced, with their field names, or removes that
+    /// wait for their elements.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_removed: bool,
 }
 
 /// A key's position in the ring. During a ring change, `homes` includes both the old and the new homes.
@@ -287,6 +291,7 @@ impl VersionReport {
                 .and_then(|content| content.content_type.as_deref())
                 .map(show),
             preview: content.map(|content| show(&content.value)),
+            keeps_removed: version.removed.totals().is_some() || version.removed.deferred().is_some(),
         }
     }
 }

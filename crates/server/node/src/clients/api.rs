@@ -58,6 +58,8 @@ pub(crate) struct ClientApi {
     pub settings: CommonSettings,
     /// Limits concurrent requests that fan out to all members.
     pub surveys: Semaphore,
+    /// Allows only one `top` at a time.
+    pub top: Semaphore,
     pub data: PathBuf,
     pub backups: PathBuf,
     pub flight_values: FlightValues,

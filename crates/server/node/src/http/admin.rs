@@ -14,6 +14,8 @@
 //! | `POST backup` | copies this node's data to its `backups` directory ([`BackupRequest`](crate::BackupRequest)): [`BackupReport`](crate::BackupReport) |
 //! | `GET backups`, `POST backups/prune`, `POST backups/record`, `GET cluster/backups` | see [`backups`](crate::backups) |
 //! | `POST scrub`, `POST compact` | starts verifying all of this node's files, or reclaiming the space of deleted values: [`RoundReport`] |
+//! | `POST discard-recordings`, `GET copies` | deletes this node's flight recordings; lists its backups and the directories that it has set aside |
+//! | `GET unlisted-tables` | the table files that are being written, or that are replaced but still being read |
 //! | `POST reload` | reads this node's configuration again: [`ReloadReport`](crate::ReloadReport) |
 //! | `GET types` | the bucket types: a list of [`TypeReport`](crate::TypeReport) |
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
@@ -69,6 +71,9 @@ pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("GET", "cluster/backups"),
     ("POST", "scrub"),
     ("POST", "compact"),
+    ("POST", "discard-recordings"),
+    ("GET", "copies"),
+    ("GET", "unlisted-tables"),
     ("POST", "reload"),
     ("GET", "types"),
     ("POST", "types/create"),
@@ -141,6 +146,9 @@ impl ClientApi {
 
             ("POST", "scrub") => started(self.inspector.scrub()),
             ("POST", "compact") => self.compact().await,
+            ("POST", "discard-recordings") => self.discard_recordings().await,
+            ("GET", "copies") => self.list_copies().await,
+            ("GET", "unlisted-tables") => self.list_unlisted_tables().await,
             ("POST", "reload") => match self.reloader.reload().await {
                 Ok(report) => json(&report),
                 Err(why) => Err(AdminError::invalid(why)),

@@ -9,13 +9,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use cartwheel_core::bucket::Bucket;
-use cartwheel_core::id::RequestId;
 use cartwheel_core::import::Homes;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query, Span};
-use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 use cartwheel_riak::ErrorCode;
-use cartwheel_riak::content::Content;
 use cartwheel_riak::serve::{Failure, Reply, Step};
 use http::Method;
 use http::request::Parts;
@@ -29,6 +26,7 @@ use crate::admin::data::{
     Page, PageRequest, ROW_BYTES_MAX, ReplaceRequest, UserBytes, bucket_of,
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
+use crate::admin::key_size::size_of_key;
 use crate::clients::api::new_request_id;
 use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
@@ -488,23 +486,6 @@ fn may_follow(name: &UserBytes, prefix: &[u8]) -> bool {
 
 fn no_type(name: &[u8]) -> String {
     format!("there is no active bucket type {}", UserBytes::from(name))
-}
-
-fn size_of_key(answer: Answer) -> BucketSize {
-    let shown = answer.shown_to_client(RequestId(0)).siblings;
-    let bytes = shown.versions().iter().map(|version| match &version.value {
-        Value::Data(data) => {
-            Content::from_data(data).map_or(data.len(), |content| content.value.len()) as u64
-        }
-        Value::DataType(value) => value.value_bytes(),
-        Value::Tombstone => 0,
-    });
-
-    BucketSize {
-        keys: 1,
-        keys_with_siblings: (shown.versions().len() > 1).into(),
-        bytes: bytes.sum(),
-    }
 }
 
 /// Returns the [`AdminError`] kind. Callers retry on `unavailable`, so use it only where a retry can succeed.

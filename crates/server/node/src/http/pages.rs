@@ -25,6 +25,7 @@ use super::{Response, admin, health};
 use crate::admin::error::AdminError;
 use crate::admin::replicas::{ObjectReport, key_in};
 use crate::admin::status_page::PAGE;
+use crate::admin::top::{TopReport, TopRequest};
 use crate::clients::api::ClientApi;
 use crate::health::HealthReport;
 use crate::metrics::{self, OPEN_METRICS};
@@ -45,6 +46,7 @@ pub(super) fn action(head: &Parts) -> Option<Action> {
         "/metrics" => Some(Action::Monitor),
         "/status" | "/status.json" => Some(Action::Administer),
         "/replicas" => Some(Action::ReadObject),
+        "/top" => Some(Action::ListKeys),
         "/stats" => Some(Action::GetNodeInfo),
         _ => None,
     }
@@ -83,6 +85,7 @@ impl ClientApi {
             "/status" => Ok(status_page()),
             "/status.json" => Ok(live_json(self.status_of_all().await)),
             "/replicas" => Ok(live_json(self.replicas(head).await)),
+            "/top" => Ok(live_json(self.top_report(head).await)),
             _ => self.riak_stats().await,
         };
 
@@ -125,6 +128,10 @@ impl ClientApi {
     async fn replicas(&self, head: &Parts) -> Result<ObjectReport, AdminError> {
         let key = key_in(head.uri.query())?;
         self.replicas_of(&key).await
+    }
+
+    async fn top_report(&self, head: &Parts) -> Result<TopReport, AdminError> {
+        self.top(TopRequest::parse(head.uri.query())?).await
     }
 
     /// Returns as much of the health report as a client without credentials may see.

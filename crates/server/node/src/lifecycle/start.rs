@@ -40,6 +40,7 @@ use crate::server::current_defaults::CurrentDefaults;
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
 use crate::server::hint_log::HintLog;
+use crate::server::hot_keys::HotKeys;
 use crate::server::large_reads::LargeReads;
 use crate::server::{self, ClientCall, Inputs, MESSAGES_MAX, NodeRequest, PauseDetector, Server};
 use crate::surveys::SURVEYS_MAX;
@@ -232,6 +233,7 @@ fn client_api(
         health: settings.health.clone(),
         settings: CommonSettings::of(settings),
         surveys: Semaphore::new(SURVEYS_MAX),
+        top: Semaphore::new(1),
         data: file.data.clone(),
         backups: file.backups.clone(),
         flight_values: file.flight_values,
@@ -427,6 +429,7 @@ fn server(
         node,
         current_defaults,
         may_rejoin,
+        hot_keys: HotKeys::default(),
         is_empty_founder: is_disk_new && settings.core.founders.contains(&settings.core.node),
         flight,
         clock,

@@ -1,4 +1,5 @@
-//! Inquiries, by which one node asks another for its clock, its status, or its record of a key.
+//! Inquiries, by which one node asks another for its clock, its status, its record of a key, or its part
+//! of a `top`.
 //!
 //! Each inquiry uses a separate connection to the peer port, with the usual TLS and handshake. The caller
 //! sends one [`Question`] and gets one [`Reply`]. The core is not involved, so an inquiry can neither repair
@@ -15,7 +16,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_wire::{DecodeError, EncodeError};
 use prost::Message;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 use crate::peers::clocks::Measurement;
 use crate::peers::dial::{self, Connection};
@@ -25,7 +26,7 @@ use crate::peers::outgoing::Peer;
 use crate::runtime;
 
 /// How long a node may take before it is considered unresponsive.
-pub(crate) const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
+const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Large enough for the longest key.
 const QUESTION_BYTES_MAX: usize = 64 << 10;
 pub(crate) const REPLY_BYTES_MAX: usize = 64 << 20;
@@ -45,6 +46,26 @@ pub(crate) struct Question {
     /// Whether the caller is about to change the membership.
     #[prost(bool, tag = "4")]
     pub wants_standing: bool,
+    /// Whether the caller is about to assign the partitions of a `top`.
+    #[prost(bool, tag = "5")]
+    pub wants_readiness: bool,
+    #[prost(message, optional, tag = "6")]
+    pub top: Option<TopQuestion>,
+}
+
+/// A request to read `partitions` and to count client requests, both for `seconds`.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct TopQuestion {
+    #[prost(uint32, tag = "1")]
+    pub seconds: u32,
+    #[prost(uint32, repeated, tag = "2")]
+    pub partitions: Vec<u32>,
+}
+
+impl TopQuestion {
+    pub fn duration(&self) -> Duration {
+        Duration::from_secs(self.seconds.into())
+    }
 }
 
 impl Question {
@@ -68,6 +89,35 @@ impl Question {
             ..Self::default()
         }
     }
+
+    pub fn top_readiness() -> Self {
+        Self {
+            wants_readiness: true,
+            ..Self::default()
+        }
+    }
+
+    pub fn top(top: TopQuestion) -> Self {
+        Self {
+            top: Some(top),
+            ..Self::default()
+        }
+    }
+
+    /// Waits for `reply`, but only as long as this question may take.
+    pub async fn in_time<T>(
+        &self,
+        reply: impl Future<Output = Result<T, InquiryError>>,
+    ) -> Result<T, InquiryError> {
+        let limit = self.time_limit();
+        timeout(limit, reply)
+            .await
+            .unwrap_or(Err(InquiryError::TimedOut(limit)))
+    }
+
+    fn time_limit(&self) -> Duration {
+        INQUIRY_TIMEOUT + self.top.as_ref().map_or(Duration::ZERO, TopQuestion::duration)
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -88,8 +138,10 @@ pub(crate) enum InquiryError {
     UnknownAddress,
     #[error("it is no longer a member")]
     NotAMember,
-    #[error("no answer within {} s", INQUIRY_TIMEOUT.as_secs())]
-    TimedOut,
+    #[error("no answer within {} s", .0.as_secs())]
+    TimedOut(Duration),
+    #[error("its release has no `top`")]
+    NoTop,
     #[error(transparent)]
     Connection(#[from] HandshakeError),
     #[error("{0}")]
@@ -136,6 +188,19 @@ impl Directory {
     pub fn name(&self, node: NodeId) -> String {
         self.names.get(&node).cloned().unwrap_or_else(|| node.to_string())
     }
+
+    /// Sends `question` to another member.
+    pub async fn ask(&self, node: NodeId, question: &Question) -> Content {
+        let member = self.members.iter().find(|(member, _)| *member == node);
+        let peer = member.and_then(|(_, peer)| peer.as_deref());
+        let (content, _) = ask(
+            peer.ok_or(InquiryError::UnknownAddress)?,
+            &self.credentials,
+            question,
+        )
+        .await?;
+        Ok(content)
+    }
 }
 
 /// Sends `question` to `peer`, and returns the content of its reply with a measurement of its clock.
@@ -144,9 +209,8 @@ pub(crate) async fn ask(
     credentials: &Credentials,
     question: &Question,
 ) -> Result<(Bytes, Measurement), InquiryError> {
-    let (reply, clock) = timeout(INQUIRY_TIMEOUT, exchange(peer, credentials, question))
-        .await
-        .map_err(|_| InquiryError::TimedOut)??;
+    let exchanged = async { Ok(exchange(peer, credentials, question).await?) };
+    let (reply, clock) = question.in_time(exchanged).await?;
     match reply.error {
         Some(message) => Err(InquiryError::Remote(message)),
         None => Ok((reply.content, clock)),
@@ -175,15 +239,25 @@ async fn exchange(
     Ok((reply, clock))
 }
 
-/// Reads a caller's question, and replies with the result of `respond`.
+/// Reads a caller's question, and replies with the result of `respond`, unless the caller has given up by then.
 pub(crate) async fn answer<F: Future<Output = Content>>(
     (mut reader, mut writer): Connection,
     respond: impl FnOnce(Question) -> F,
 ) -> Result<(), HandshakeError> {
     reader.payload_max = QUESTION_BYTES_MAX;
-    let question = Question::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
+    let began = tokio::time::Instant::now();
+    let Ok(frame) = timeout(INQUIRY_TIMEOUT, reader.next()).await else {
+        return Ok(());
+    };
+    let question = Question::decode(frame?.ok_or(HandshakeError::Closed)?)?;
 
-    let (content, error) = match respond(question).await {
+    let deadline = began + question.time_limit();
+    let replied = async { reply(&mut writer, respond(question).await).await };
+    timeout_at(deadline, replied).await.unwrap_or(Ok(()))
+}
+
+async fn reply(writer: &mut (impl AsyncWrite + Unpin), content: Content) -> Result<(), HandshakeError> {
+    let (content, error) = match content {
         Ok(content) => (content, None),
         Err(error) => (Bytes::new(), Some(error.to_string())),
     };
@@ -192,7 +266,7 @@ pub(crate) async fn answer<F: Future<Output = Content>>(
         content,
         error,
     };
-    Ok(send(&mut writer, &reply).await?)
+    Ok(send(writer, &reply).await?)
 }
 
 async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Message) -> Result<(), FrameError> {

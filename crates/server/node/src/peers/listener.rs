@@ -19,7 +19,7 @@ use crate::peers::callers::CallerConnection;
 use crate::peers::dial::Connection;
 use crate::peers::frame::{FrameError, FrameReader};
 use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent, Rejection};
-use crate::peers::inquiry::{self, INQUIRY_TIMEOUT, InquiryError, Responder};
+use crate::peers::inquiry::{self, InquiryError, Responder};
 use crate::peers::releases::{TooOld, shows_old_release};
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::peers::timeouts::write;
@@ -180,7 +180,7 @@ async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) 
         }
         (inbox.responder)(question).await
     });
-    drop(timeout(INQUIRY_TIMEOUT, answer).await);
+    drop(answer.await);
 }
 
 async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<(Caller, Connection), HandshakeError> {

@@ -87,6 +87,7 @@ impl Node {
             health: crate::health::Health::default(),
             settings: CommonSettings::default(),
             surveys: Semaphore::new(1),
+            top: Semaphore::new(1),
             data: dir.path().join("data"),
             backups: dir.path().join("backups"),
             flight_values: crate::config::FlightValues::None,

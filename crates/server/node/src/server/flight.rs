@@ -1,7 +1,9 @@
 //! The node's flight recorder, which writes to `flight/` in the data directory: summaries by default, and all
 //! of the core's inputs on request. If its disk fails, the node continues without it.
 
+use std::io;
 use std::sync::atomic::Ordering;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +15,9 @@ use crate::admin::report::FlightReport;
 use crate::config::{FlightValues, Settings};
 
 pub(crate) const DIRECTORY: &str = "flight";
+
+/// The result of [`Recorder::discard`], which is yet to come.
+pub(crate) type Discarding = Receiver<io::Result<()>>;
 
 #[derive(Default)]
 pub(crate) struct Flight {
@@ -121,6 +126,11 @@ impl Flight {
             }
             RecordOutcome::Yes | RecordOutcome::Dropped(_) | RecordOutcome::Failed => {}
         }
+    }
+
+    /// Returns `None` if there is no recorder.
+    pub fn discard(&mut self) -> Option<Discarding> {
+        self.recorder.as_mut().map(Recorder::discard)
     }
 
     pub fn has_lost_its_thread(&self) -> bool {

@@ -1,5 +1,7 @@
 //! The information that inquiries need from the server task: which nodes to ask, and where a key belongs.
 
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Partition;
 use cartwheel_core::{ClientError, Key};
 
 use super::Server;
@@ -40,14 +42,32 @@ impl Server {
         }
     }
 
-    pub(super) fn place_of(&self, key: &Key) -> Result<KeyPlace, AdminError> {
-        let status = self.node.status();
-        if !status.serves() {
-            return Err(AdminError::new(
-                AdminErrorKind::NotAMember,
-                ClientError::NotAMember.to_string(),
-            ));
+    fn check_serves(&self) -> Result<(), AdminError> {
+        if self.node.status().serves() {
+            return Ok(());
         }
+        Err(AdminError::new(
+            AdminErrorKind::NotAMember,
+            ClientError::NotAMember.to_string(),
+        ))
+    }
+
+    pub(super) fn homes_of_partitions(&self) -> Result<Vec<Vec<NodeId>>, AdminError> {
+        self.check_serves()?;
+        let status = self.node.status();
+        let ring = &status.cluster().ring;
+        let n = status.effective_props_of_type(Key::DEFAULT_TYPE).n;
+        let homes = |partition| {
+            ring.partition_preference_list(Partition(partition), n)
+                .homes()
+                .to_vec()
+        };
+        Ok((0..ring.partitions()).map(homes).collect())
+    }
+
+    pub(super) fn place_of(&self, key: &Key) -> Result<KeyPlace, AdminError> {
+        self.check_serves()?;
+        let status = self.node.status();
         if !status.cluster().has_type(key.bucket_type()) {
             let name = printable(key.bucket_type(), 100);
             return Err(AdminError::new(

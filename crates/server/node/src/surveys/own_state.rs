@@ -33,8 +33,12 @@ impl ClientApi {
     }
 
     pub async fn reply_to(&self, question: Question) -> Content {
+        if let Some(top) = question.top {
+            return self.own_part(top).await;
+        }
         match question.key {
             Some(key) => self.own_record(&key).await,
+            None if question.wants_readiness => self.own_readiness().await,
             None if question.wants_standing => self.own_standing().await,
             None if question.wants_summary => {
                 let summary = self

@@ -1,8 +1,8 @@
 //! The size and health of a running database.
 
-use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
+use std::{fs, io};
 
 use super::{Database, EngineError, KEYSPACES, Keyspace, removals};
 
@@ -96,6 +96,14 @@ impl Database {
             }
         }
         tables
+    }
+
+    pub fn unlisted_tables(&self) -> io::Result<Vec<PathBuf>> {
+        let mut files = Vec::new();
+        for tree in &self.shared.trees {
+            files.extend(tree.unlisted_files()?);
+        }
+        Ok(files)
     }
 
     /// Verifies a table's checksum, unless a merge has replaced the table. `keep_going` is called with the

@@ -282,7 +282,7 @@ impl Engine {
     }
 
     /// Returns the number of partitions in the ring, or an error if the ring does not have `partition`.
-    fn partition_count(&self, partition: Partition) -> Result<u32, StorageError> {
+    pub(super) fn partition_count(&self, partition: Partition) -> Result<u32, StorageError> {
         self.check_not_fenced()?;
         let partitions = self.trees.get().map(|trees| trees.partitions);
         partitions

@@ -1,14 +1,16 @@
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
+use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::{Key, Record};
 
 use crate::backup::catalog::{self, BackupScope, StoredBackup};
 use crate::backup::{Backup, BackupError};
 use crate::database::{DiskUsage, Tokens};
+use crate::engine::sample::SampleExtent;
 use crate::engine::scrub::{ScrubProgress, ScrubSettings};
 use crate::engine::trees::KeyCounts;
 use crate::engine::{Engine, PartitionStats};
@@ -22,6 +24,17 @@ impl Inspector {
     /// Returns the statistics of each partition, in order. Blocks while it reads the entire store.
     pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
         self.0.upgrade().ok_or(StorageError::Failed)?.partition_stats()
+    }
+
+    /// Passes the records of `partitions` to `visit`, and blocks until the last one or the `deadline`.
+    pub fn sample(
+        &self,
+        partitions: &[Partition],
+        deadline: Instant,
+        visit: impl FnMut(&Key, &Record),
+    ) -> Result<SampleExtent, StorageError> {
+        let engine = self.0.upgrade().ok_or(StorageError::Failed)?;
+        engine.sample(partitions, deadline, visit)
     }
 
     /// Reads a record, blocking until it is available. The record may not be durable yet.
@@ -85,6 +98,12 @@ impl Inspector {
                 .map_err(io::Error::other)?;
         }
         Ok(())
+    }
+
+    /// Returns the table files that are being written, or that a merge has replaced. The latter stay, with
+    /// their deleted values, for as long as a scrub, a backup or another reader holds them.
+    pub fn unlisted_tables(&self) -> io::Result<Vec<PathBuf>> {
+        self.engine()?.db.unlisted_tables()
     }
 
     fn engine(&self) -> io::Result<Arc<Engine>> {

@@ -32,6 +32,7 @@ const CALLS: &[(&str, RequiredAccess)] = &[
     ("GET /stats", ANY_USER),
     ("GET /metrics", (&[Monitor], "")),
     ("GET /status", (&[Admin], "")),
+    ("GET /top", (&[ListKeys], "")),
     ("GET /status.json", (&[Admin], "")),
     ("GET /replicas?bucket=carts&key=k", (&[Get], "default/carts")),
     (

@@ -1,5 +1,6 @@
 //! Opening a tree, and adding tables to it.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -159,6 +160,17 @@ impl Tree {
 
     pub fn tables(&self) -> Vec<Table> {
         self.runs().tables().cloned().map(Table).collect()
+    }
+
+    /// Returns the table files that are not in the list: those that a merge has replaced but a reader still
+    /// holds, and those that are being written.
+    pub fn unlisted_files(&self) -> io::Result<Vec<PathBuf>> {
+        let entries = fs::read_dir(self.table_folder())?.collect::<io::Result<Vec<_>>>()?;
+        let listed = BTreeSet::from_iter(self.tables().iter().map(Table::number));
+        let unlisted = entries
+            .iter()
+            .filter(|entry| table::number(entry).is_some_and(|number| !listed.contains(&number)));
+        Ok(unlisted.map(fs::DirEntry::path).collect())
     }
 
     /// Returns the disk space used by the tables.
