@@ -99,7 +99,7 @@ fn damage_to_a_shared_file_is_found_and_does_not_spread() {
                 .open(path)
                 .unwrap()
                 .write_all_at(b"rot", 20)
-                .unwrap()
+                .unwrap();
         },
         |path| fs::write(path, "").unwrap(),
         |path| fs::remove_file(path).unwrap(),

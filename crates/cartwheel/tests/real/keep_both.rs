@@ -33,6 +33,12 @@ fn change_cart(cluster: &Cluster, number: usize, change: impl FnOnce(&mut BTreeS
     assert_eq!(response.unwrap().status, 204);
 }
 
+fn add_to_carts(cluster: &Cluster, carts: usize, item: &str) {
+    in_parallel(carts, |number| {
+        change_cart(cluster, number, |items| items.insert(item.into()));
+    });
+}
+
 fn roll_back(cluster: &Cluster, backup: &str, window: &[String; 2], options: &[&str], status: i32) -> Value {
     let words = [
         "import",
@@ -50,21 +56,15 @@ fn roll_back(cluster: &Cluster, backup: &str, window: &[String; 2], options: &[&
 fn every_cart_has_its_items_from_the_backup_and_since() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
-    in_parallel(CARTS, |number| {
-        change_cart(&cluster, number, |items| items.insert("old".into()))
-    });
+    add_to_carts(&cluster, CARTS, "old");
     let backup = path_in(&cluster, "monday");
     run(node, &["backup", "create", &backup], 0);
 
     let since = now();
     run(node, &["bucket", "delete", "carts", "--yes"], 0);
-    in_parallel(50, |number| {
-        change_cart(&cluster, number, |items| items.insert("during".into()))
-    });
+    add_to_carts(&cluster, 50, "during");
     let window = [since, now()];
-    in_parallel(100, |number| {
-        change_cart(&cluster, number, |items| items.insert("after".into()))
-    });
+    add_to_carts(&cluster, 100, "after");
 
     let words = [
         "import",
@@ -85,7 +85,7 @@ fn every_cart_has_its_items_from_the_backup_and_since() {
             let add = |step: &usize| {
                 change_cart(&cluster, step * 7 % CARTS, |items| {
                     items.insert(format!("item{step}"))
-                })
+                });
             };
             steps.inspect(add).count()
         });
@@ -204,9 +204,7 @@ fn a_bucket_without_siblings_keeps_its_new_values_and_says_so() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
     set_props(node, "carts", &json!({ "allow_mult": false }));
-    in_parallel(2, |number| {
-        change_cart(&cluster, number, |items| items.insert("old".into()))
-    });
+    add_to_carts(&cluster, 2, "old");
     let backup = path_in(&cluster, "monday");
     run(node, &["backup", "create", &backup], 0);
 

@@ -6,6 +6,7 @@ mod admission;
 mod backups;
 mod body;
 mod data;
+mod erasure;
 mod half_closed;
 mod header_names;
 pub(crate) mod health;
@@ -287,6 +288,36 @@ impl ClientApi {
         refused(refusal)
     }
 
+    /// `path` is the path after `/cartwheel/`.
+    async fn run_operator_request(
+        &self,
+        head: &Parts,
+        path: &str,
+        body: &mut RequestBody,
+        principal: &Principal,
+        origin: &Origin,
+    ) -> Result<ApiResponse, RequestFailure> {
+        let action = match (head.method.as_str(), path) {
+            ("GET", "cluster" | "cluster/health" | "cluster/backups") => Action::Monitor,
+            _ => Action::Administer,
+        };
+        principal.authorize(&Access::to(action))?;
+        if head.method == Method::POST {
+            let line = AuditLine::new(
+                principal,
+                origin,
+                &cartwheel_riak::shorten(path.into()),
+                &Scope::Any,
+            );
+            body.audit = Some(PendingLine::new(line));
+        }
+        let response = self.handle_admin_request(head, path, body).await;
+        if let Some(mut line) = body.audit.take() {
+            line.status = Some(response.status().as_u16());
+        }
+        Ok(response.into())
+    }
+
     /// Handles a request from an authenticated client.
     async fn run_request(
         &self,
@@ -304,25 +335,9 @@ impl ClientApi {
             return Ok(response.into());
         }
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/") {
-            let action = match (head.method.as_str(), path) {
-                ("GET", "cluster" | "cluster/health" | "cluster/backups") => Action::Monitor,
-                _ => Action::Administer,
-            };
-            principal.authorize(&Access::to(action))?;
-            if head.method == Method::POST {
-                let line = AuditLine::new(
-                    principal,
-                    origin,
-                    &cartwheel_riak::shorten(path.into()),
-                    &Scope::Any,
-                );
-                body.audit = Some(PendingLine::new(line));
-            }
-            let response = self.handle_admin_request(head, path, body).await;
-            if let Some(mut line) = body.audit.take() {
-                line.status = Some(response.status().as_u16());
-            }
-            return Ok(response.into());
+            return self
+                .run_operator_request(head, path, body, principal, origin)
+                .await;
         }
 
         if let Some(action) = pages::action(head) {

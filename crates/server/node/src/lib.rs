@@ -49,6 +49,7 @@ pub use admin::report::FlightReport;
 pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
+pub use admin::top;
 pub use admin::types::{TypeReport, TypeRequest};
 pub use admin::waits;
 pub use cartwheel_riak::props::ignored::describe_ignored_props;

@@ -62,6 +62,8 @@ pub(crate) struct ClientApi {
     /// Limits concurrent requests that fan out to all members.
     pub surveys: Semaphore,
     pub overview: SharedOverview,
+    /// Allows only one `top` at a time.
+    pub top: Semaphore,
     pub data: PathBuf,
     pub backups: PathBuf,
     pub flight_values: FlightValues,

@@ -29,7 +29,8 @@ impl SecurityCopy {
         // Both clusters may trust the same authority.
         for revocation in there.revocations {
             if !here.revocations.contains(&revocation) {
-                copy.requests.push(SecurityRequest::RevokeCertificate { revocation });
+                copy.requests
+                    .push(SecurityRequest::RevokeCertificate { revocation });
             }
         }
 
@@ -45,7 +46,12 @@ impl SecurityCopy {
             let (Entry::User(name) | Entry::Group(name)) = &entry else {
                 continue;
             };
-            let Ok(RoleValue { password, new_password, groups }) = serde_json::from_slice(&value) else {
+            let Ok(RoleValue {
+                password,
+                new_password,
+                groups,
+            }) = serde_json::from_slice(&value)
+            else {
                 continue;
             };
             if is_taken(name) {
@@ -66,7 +72,10 @@ impl SecurityCopy {
             if matches!(entry, Entry::User(_)) {
                 users.push(SecurityRequest::AddUser(role));
                 if new_password.is_some() {
-                    users.push(SecurityRequest::AddPassword(Role { password_hash: new_password, ..named }));
+                    users.push(SecurityRequest::AddPassword(Role {
+                        password_hash: new_password,
+                        ..named
+                    }));
                 }
             } else {
                 copy.requests.push(SecurityRequest::AddGroup(named));

@@ -90,6 +90,7 @@ impl Node {
             settings: CommonSettings::default(),
             surveys: Semaphore::new(1),
             overview: crate::surveys::overview::SharedOverview::default(),
+            top: Semaphore::new(1),
             data: dir.path().join("data"),
             backups: dir.path().join("backups"),
             flight_values: crate::config::FlightValues::None,
