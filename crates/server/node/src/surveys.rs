@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use futures_util::future::join_all;
-use tokio::time::timeout;
 
 use crate::admin::backups::{self, LastBackups};
 use crate::admin::error::AdminError;

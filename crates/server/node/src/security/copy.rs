@@ -34,56 +34,7 @@ impl SecurityCopy {
             }
         }
 
-        let is_taken = |name: &str| {
-            here.users
-                .iter()
-                .chain(&here.groups)
-                .any(|role| role.name == name)
-        };
-        let mut memberships = Vec::new();
-        let mut users = Vec::new();
-        for (entry, value) in entries(from) {
-            let (Entry::User(name) | Entry::Group(name)) = &entry else {
-                continue;
-            };
-            let Ok(RoleValue {
-                password,
-                new_password,
-                groups,
-            }) = serde_json::from_slice(&value)
-            else {
-                continue;
-            };
-            if is_taken(name) {
-                copy.kept.push(name.clone());
-                continue;
-            }
-
-            copy.added += 1;
-            let named = Role {
-                name: name.clone(),
-                ..Role::default()
-            };
-            let role = Role {
-                password_hash: password,
-                groups: Some(groups),
-                ..named.clone()
-            };
-            if matches!(entry, Entry::User(_)) {
-                users.push(SecurityRequest::AddUser(role));
-                if new_password.is_some() {
-                    users.push(SecurityRequest::AddPassword(Role {
-                        password_hash: new_password,
-                        ..named
-                    }));
-                }
-            } else {
-                copy.requests.push(SecurityRequest::AddGroup(named));
-                memberships.push(SecurityRequest::AlterGroup(role));
-            }
-        }
-        copy.requests.extend(memberships.into_iter().chain(users));
-
+        copy.add_roles(from, here);
         for source in there.sources {
             if !here
                 .sources
@@ -106,5 +57,57 @@ impl SecurityCopy {
             })
         }));
         copy
+    }
+
+    fn add_roles(&mut self, from: &Metadata, here: &SecurityReport) {
+        let is_taken = |name: &str| {
+            here.users
+                .iter()
+                .chain(&here.groups)
+                .any(|role| role.name == name)
+        };
+        let mut memberships = Vec::new();
+        let mut users = Vec::new();
+        for (entry, value) in entries(from) {
+            let (Entry::User(name) | Entry::Group(name)) = &entry else {
+                continue;
+            };
+            let Ok(RoleValue {
+                password,
+                new_password,
+                groups,
+            }) = serde_json::from_slice(&value)
+            else {
+                continue;
+            };
+            if is_taken(name) {
+                self.kept.push(name.clone());
+                continue;
+            }
+
+            self.added += 1;
+            let named = Role {
+                name: name.clone(),
+                ..Role::default()
+            };
+            let role = Role {
+                password_hash: password,
+                groups: Some(groups),
+                ..named.clone()
+            };
+            if matches!(entry, Entry::User(_)) {
+                users.push(SecurityRequest::AddUser(role));
+                if new_password.is_some() {
+                    users.push(SecurityRequest::AddPassword(Role {
+                        password_hash: new_password,
+                        ..named
+                    }));
+                }
+            } else {
+                self.requests.push(SecurityRequest::AddGroup(named));
+                memberships.push(SecurityRequest::AlterGroup(role));
+            }
+        }
+        self.requests.extend(memberships.into_iter().chain(users));
     }
 }

@@ -40,7 +40,7 @@ pub async fn revoke(args: &Args, force: Force, client: &Client) -> Result<ExitCo
     let own = client.tls.as_ref().and_then(|tls| tls.identity.as_ref());
     if !force.force && own.is_some_and(|own| revocation.covers(&own.certificate)) {
         return print_refusal(
-            &"this command logs in with that certificate; create a new one, and log in with it. Nothing was \
+            "this command logs in with that certificate; create a new one, and log in with it. Nothing was \
               changed; --force makes the change anyway",
         );
     }
