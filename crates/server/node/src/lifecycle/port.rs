@@ -99,10 +99,13 @@ impl ClientPort {
                     stop,
                 };
                 // Without TLS, a client has neither a certificate nor a login.
-                if tls.has_tls() {
-                    watch.run(&api, from, protocol.serve(stream, client, tls)).await;
+                let needs_watch = tls.has_tls();
+                // Boxed, or this task would keep room for a connection that has moved to another.
+                let connection = Box::pin(protocol.serve(stream, client, tls));
+                if needs_watch {
+                    watch.run(&api, from, connection).await;
                 } else {
-                    protocol.serve(stream, client, tls).await;
+                    connection.await;
                 }
             });
         }

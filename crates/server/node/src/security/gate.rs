@@ -428,7 +428,7 @@ impl Gate {
         password: &str,
         user: &User,
     ) -> Result<Option<PasswordId>, DenialReason> {
-        // Failed checks are not cached, so each request with the old password would wait for a check of the new.
+        // Failed checks are not cached, so the old password would always wait for a check of the new.
         if user.new_password.is_some()
             && let Some(old) = &user.password
             && self
@@ -438,10 +438,8 @@ impl Gate {
             return Ok(Some(old.id()));
         }
 
-        for hash in [&user.new_password, &user.password] {
-            if let Some(hash) = hash
-                && self.check_password(address, name, password, hash).await?
-            {
+        for hash in user.passwords() {
+            if self.check_password(address, name, password, hash).await? {
                 return Ok(Some(hash.id()));
             }
         }

@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_parser::revocation_list::CertificateRevocationList;
 
 use super::files::{TlsFileError, chain, pem};
@@ -44,10 +44,7 @@ impl RevocationLists {
         for der in encoded.iter().rev() {
             let (_, list) =
                 x509_parser::parse_x509_crl(der).map_err(|_| ca.invalid(TlsFileError::DamagedList))?;
-            // With a wrong signature, rustls would refuse every certificate of the issuer.
-            if !signers.iter().all(|signer| agrees_with(&list, signer)) {
-                return Err(ca.invalid(TlsFileError::DamagedList));
-            }
+            check_signature(&list, &signers, ca)?;
             parsed.push((der, list));
         }
         parsed.sort_by_key(|(_, list)| Reverse((list.last_update().timestamp(), list.crl_number().cloned())));
@@ -75,10 +72,33 @@ impl RevocationLists {
     }
 }
 
-/// Returns `false` if `list` names `signer` as its issuer, but lacks its signature.
-fn agrees_with(list: &CertificateRevocationList<'_>, signer: &[u8]) -> bool {
-    let Ok((_, signer)) = x509_parser::parse_x509_certificate(signer) else {
-        return true;
-    };
-    signer.subject().as_raw() != list.issuer().as_raw() || list.verify_signature(signer.public_key()).is_ok()
+/// Checks `list` against those `signers` that it names as its issuer. With a wrong signature, rustls would
+/// refuse every certificate of the issuer.
+fn check_signature(
+    list: &CertificateRevocationList<'_>,
+    signers: &[CertificateDer<'_>],
+    ca: &FileContent,
+) -> Result<(), FileError<TlsFileError>> {
+    let issuers: Vec<_> = signers
+        .iter()
+        .filter_map(|signer| Some(x509_parser::parse_x509_certificate(signer).ok()?.1))
+        .filter(|signer| signer.subject().as_raw() == list.issuer().as_raw())
+        .collect();
+    if issuers
+        .iter()
+        .any(|issuer| list.verify_signature(issuer.public_key()).is_err())
+    {
+        return Err(ca.invalid(TlsFileError::DamagedList));
+    }
+
+    // This is no error, because a list that is left behind must not keep its authority from being removed.
+    if issuers.is_empty() {
+        tracing::warn!(
+            file = %ca.path.display(),
+            issuer = list.issuer().to_string(),
+            "a revocation list is from no authority in its file, and has no effect unless its issuer is an \
+             intermediate of one"
+        );
+    }
+    Ok(())
 }
