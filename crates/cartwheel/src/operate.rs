@@ -27,8 +27,8 @@ pub enum Command {
     /// Write the files for a secured cluster, with backups and monitoring.
     ///
     /// DIR gets a folder for each machine with its configuration and certificates, the administrator's login, the
-    /// settings of the backup job, and Prometheus's job with the alerts. The command contacts no machine, and
-    /// prints the next steps.
+    /// settings of the backup job, and Prometheus's job with the alerts. The command prints the next steps. Only
+    /// --change-ca contacts the nodes, to check that they have the files of its last step.
     ///
     /// It never overwrites a file. When nodes change or certificates are renewed, it first moves the outdated
     /// files to DIR/previous.

@@ -21,7 +21,7 @@ use serde::Serialize;
 use super::doubts::{self, PartialArgs};
 use super::export_file::{CopyTimes, Source, Times, Writer, Written, last_written_us};
 use super::from_backup::MergedBackup;
-use super::names::{NameArgs, Reading, name};
+use super::names::{Bucket, NameArgs, Reading, name};
 use super::pages::{self, Pages, Scope};
 use crate::common::client::Client;
 use crate::common::duration::{date, now_ms};
@@ -339,7 +339,10 @@ impl Export {
     ) -> Result<(Scope, Vec<String>)> {
         let props = backup.props();
         let scope = match bucket {
-            Some(name) => Scope::from(names.bucket_among_types(name, &props)),
+            Some(name) => {
+                let has_keys = async |bucket: &Bucket| backup.has_keys_in(bucket);
+                Scope::from(names.bucket_among_types(name, &props, has_keys).await?)
+            }
             None => Scope {
                 bucket_type: names.bucket_type.clone(),
                 bucket: None,

@@ -17,6 +17,7 @@ use cartwheel_store::{EngineError, Store};
 use tempfile::TempDir;
 
 use super::export_file::{CopyTimes, Source};
+use super::names::Bucket;
 use crate::common::backup_folder::{Manifest, node_backups};
 use crate::common::duration::now_ms;
 use crate::common::output::counted;
@@ -32,6 +33,7 @@ struct Replica {
 }
 
 pub struct MergedBackup {
+    dirs: Vec<PathBuf>,
     cluster_name: String,
     cluster: Cluster,
     defaults: EffectiveProps,
@@ -143,6 +145,7 @@ impl MergedBackup {
 
         let now = WallTime(now_ms() * 1_000);
         Ok(Self {
+            dirs: dirs.to_vec(),
             cluster_name,
             cluster,
             defaults,
@@ -161,6 +164,18 @@ impl MergedBackup {
             began_ms, ended_ms, ..
         } = *self.manifest.as_ref()?;
         Some(CopyTimes { began_ms, ended_ms })
+    }
+
+    /// Reads the backup separately, up to the first value in `bucket`.
+    pub fn has_keys_in(&self, bucket: &Bucket) -> Result<bool> {
+        let mut backup = Self::open(&self.dirs)?;
+        while let Some((key, state)) = backup.next()? {
+            if key.bucket() == bucket.name.0 && key.bucket_type() == bucket.bucket_type.0 && state.is_found()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub fn cluster(&self) -> &Cluster {
@@ -215,7 +230,7 @@ impl MergedBackup {
         } else if absent > 0 {
             let absent = counted(absent, "member");
             doubts.push(format!(
-                "the backup lacks {absent}; repeat --from-backup for each that you have"
+                "the backup lacks {absent}; give a folder with all that you have"
             ));
         }
 

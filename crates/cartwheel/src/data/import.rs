@@ -150,14 +150,14 @@ impl File {
             ),
             format => {
                 let props = client.props().await?;
-                let bucket = args
-                    .bucket
-                    .as_ref()
-                    .map(|name| args.names.bucket_among_types(name, &props))
-                    .map(|bucket| cartwheel_core::bucket::Bucket {
-                        bucket_type: bucket.bucket_type.0,
-                        name: bucket.name.0,
+                let mut bucket = None;
+                if let Some(name) = &args.bucket {
+                    let found = args.names.bucket_to_fill(client, name, &props).await?;
+                    bucket = Some(cartwheel_core::bucket::Bucket {
+                        bucket_type: found.bucket_type.0,
+                        name: found.name.0,
                     });
+                }
                 let bar = spinner("examining the file");
                 let reader = plain::Reader::new(input, format, args.options.clone(), bucket, &props);
                 bar.finish_and_clear();

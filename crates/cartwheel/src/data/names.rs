@@ -104,13 +104,34 @@ impl NameArgs {
         meanings
     }
 
-    /// Resolves a name without looking for keys. It is split if it starts with one of the types in `props`.
-    pub fn bucket_among_types(&self, name: &UserBytes, props: &[PropsLine]) -> Bucket {
+    /// Resolves the name of a bucket that need not exist yet. It is split if it starts with one of the types in
+    /// `props`, unless the literal bucket has keys.
+    pub async fn bucket_among_types(
+        &self,
+        name: &UserBytes,
+        props: &[PropsLine],
+        has_keys: impl AsyncFn(&Bucket) -> Result<bool>,
+    ) -> Result<Bucket> {
         let mut meanings = self.buckets(name);
         let has_known_type = |bucket: &Bucket| {
             bucket.is_typed() && props.iter().any(|line| line.bucket_type == bucket.bucket_type)
         };
-        meanings.swap_remove(meanings.iter().position(has_known_type).unwrap_or(0))
+        let index = match meanings.iter().position(has_known_type) {
+            Some(index) if index > 0 && !has_keys(&meanings[0]).await? => index,
+            _ => 0,
+        };
+        Ok(meanings.swap_remove(index))
+    }
+
+    /// Like [`Self::bucket_among_types`], for a cluster. A user who may not list keys gets the bucket of the type.
+    pub async fn bucket_to_fill(
+        &self,
+        client: &Client,
+        name: &UserBytes,
+        props: &[PropsLine],
+    ) -> Result<Bucket> {
+        let has_keys = async |bucket: &Bucket| Ok(bucket.presence(client).await? == Presence::Present);
+        self.bucket_among_types(name, props, has_keys).await
     }
 
     pub async fn find_bucket(&self, client: &Client, name: &UserBytes) -> Result<Bucket> {

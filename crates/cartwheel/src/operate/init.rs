@@ -130,6 +130,7 @@ fn create(args: &Args) -> Result<String> {
         args.days,
     );
     let mut changes = Changes::new(dir);
+    balancers::warn_of_shared_machines(&args.balancers, &nodes);
     let balancers = balancers::at(dir, &args.balancers, &nodes);
     for balancer in &balancers {
         balancer.add_missing(&mut changes, &authority.certificate, &nodes)?;
@@ -204,6 +205,8 @@ fn change_nodes(args: &Args) -> Result<String> {
         bail!("--replace takes one new host: cartwheel init DIR --replace OLD_HOST NEW_HOST");
     }
     let mut added = nodes::new_nodes(&args.hosts, &members)?;
+    let known = balancers::read_hosts(dir, &members)?;
+    balancers::warn_of_shared_machines(&[known, args.balancers.clone()].concat(), &added);
 
     let mut changes = Changes::new(dir);
     let existing = members.clone();
@@ -317,6 +320,7 @@ fn renew(args: &Args) -> Result<String> {
     let dir = &args.dir;
     let nodes = nodes::read_all(dir)?;
     certificates::check_authority(dir, &nodes)?;
+    balancers::warn_of_shared_machines(&args.balancers, &nodes);
     let hosts = [balancers::read_hosts(dir, &nodes)?, args.balancers.clone()].concat();
 
     let mut changes = Changes::new(dir);

@@ -94,3 +94,31 @@ fn a_smaller_cluster_lowers_the_number_of_replicas() {
     assert!(warnings.contains("n_val is lowered to 1"), "{warnings}");
     assert_eq!(contents(&new.nodes[0]), contents(&old.nodes[0]));
 }
+
+#[test]
+fn a_literal_bucket_name_wins_if_it_has_keys() {
+    let cluster = Cluster::of_three();
+    let node = &cluster.nodes[0];
+    create_type(&cluster, "eu", &json!({}));
+    run(node, &["put", "carts", "k", "typed", "--type", "eu"], 0);
+    for (night, expected) in [("monday", "typed"), ("tuesday", "literal")] {
+        let backup = path_in(&cluster, night);
+        run(node, &["backup", "create", &backup], 0);
+        let export = [
+            "export",
+            "-",
+            "--format",
+            "jsonl",
+            "--bucket",
+            "eu/carts",
+            "--from-backup",
+            &backup,
+        ];
+        assert!(run(node, &export, 0).0.contains(expected));
+        run(
+            node,
+            &["put", "eu/carts", "k", "literal", "--names", "literal"],
+            0,
+        );
+    }
+}

@@ -19,7 +19,7 @@ const USERS: &str = r#"
 enabled = true
 user = [{ name = "admin" }, { name = "bob" }, { name = "n4" }]
 source = [{ users = ["admin", "bob", "n4"], cidr = "127.0.0.1/32", method = "certificate" }]
-grant = [{ to = ["admin", "n4"], permissions = ["cartwheel.admin"] }]
+grant = [{ to = ["admin", "n4"], permissions = ["cartwheel.admin"] }, { to = ["admin"], permissions = ["riak_kv.get", "riak_kv.put"] }]
 "#;
 
 struct Member {
@@ -390,9 +390,30 @@ fn a_retired_node_is_refused_until_its_name_joins_again() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_removed_node_learns_its_status_but_no_password() {
+fn a_removed_node_hands_over_its_writes_but_learns_no_password() {
     let mut shop = Shop::start(4);
+    shop.members[..3].iter_mut().for_each(|member| member.node.kill());
+    wait_until("n4 alone acknowledges a write", || {
+        let admin = &shop.members[3].admin;
+        let mut put = admin.command();
+        put.args([
+            "put",
+            "carts",
+            "alice",
+            "milk",
+            "-w",
+            "1",
+            "--blind",
+            "--node",
+            &admin.url(),
+        ]);
+        put.output().expect("the binary").status.success()
+    });
     shop.members[3].node.kill();
+    shop.members[..3]
+        .iter_mut()
+        .for_each(|member| member.node.spawn());
+    shop.members[..3].iter().for_each(Member::wait_until_ready);
     shop.run("cluster remove n4");
     wait_until("the removal is committed", || {
         shop.try_run("cluster commit").is_ok()
@@ -410,4 +431,8 @@ fn a_removed_node_learns_its_status_but_no_password() {
         .values()
         .concat();
     assert!(users.contains("bob") && !users.contains("alice"), "{users}");
+    wait_until("the write has arrived", || {
+        shop.try_run("get carts alice")
+            .is_ok_and(|value| value.contains("milk"))
+    });
 }

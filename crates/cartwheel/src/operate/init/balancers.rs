@@ -79,6 +79,16 @@ pub fn dns_name(host: &Host) -> String {
     }
 }
 
+/// Warns of each balancer on the machine of one of the `nodes`.
+pub fn warn_of_shared_machines(hosts: &[Host], nodes: &[Node]) {
+    for node in nodes.iter().filter(|node| hosts.contains(&node.host)) {
+        warn(&format!(
+            "{} is both a node and a balancer, which need the same ports, so `init` keeps no balancer's files for it",
+            node.host
+        ));
+    }
+}
+
 /// Returns the programs of `hosts`, except those whose folder the operator has deleted.
 pub fn at(dir: &Path, hosts: &[Host], nodes: &[Node]) -> Vec<Balancer> {
     let mut balancers = Vec::new();

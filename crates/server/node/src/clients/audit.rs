@@ -70,7 +70,7 @@ impl AuditLine {
             bucket = self.bucket,
             details = self.details.as_ref().map(tracing::field::display),
             status,
-            "audit"
+            "request"
         );
     }
 }

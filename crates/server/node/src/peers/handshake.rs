@@ -8,6 +8,7 @@ use std::io;
 
 use bytes::BytesMut;
 use cartwheel_core::id::{ClusterId, NodeId, StoreId};
+use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::membership::{BootConflict, BootId, Callee};
 use cartwheel_link::VERSION;
 use cartwheel_wire::limits::NAME_BYTES_MAX;
@@ -420,6 +421,11 @@ impl Credentials {
         self.check_release(hello)?;
         Ok(match self.withdrawals.check_caller(proof, &hello.node)? {
             PeerTrust::Full => (callee, PeerTrust::Full),
+            // A removed node may have the only copy of writes that it has acknowledged. The core takes those, and
+            // nothing else.
+            PeerTrust::Retired if self.withdrawals.status(&hello.node) == Some(MemberStatus::Removed) => {
+                (callee, PeerTrust::Retired)
+            }
             // Only gossip and pings reach another generation.
             PeerTrust::Retired => (Callee::OtherGeneration, PeerTrust::Retired),
         })

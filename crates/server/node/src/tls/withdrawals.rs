@@ -37,7 +37,8 @@ pub(crate) enum Withdrawal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerTrust {
     Full,
-    /// The peer may only learn that it is no longer a member. Otherwise it would go on serving clients.
+    /// The peer may only learn that it is no longer a member, or it would go on serving clients. One that was removed
+    /// may also hand over its last writes.
     Retired,
 }
 
