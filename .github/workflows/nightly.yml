@@ -16,7 +16,7 @@ jobs:
           # The scenarios of earlier releases come from the history.
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v3
-      - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt && rustup default 1.100
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/steps.py full
       - if: ${{ !success() }}
@@ -33,7 +33,7 @@ jobs:
         shard: [0, 1, 2, 3]
     steps:
       - uses: actions/checkout@v5
-      - run: rustup toolchain install 1.95 --profile minimal --component llvm-tools && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal --component llvm-tools && rustup default 1.100
       - env:
           SHARD: ${{ matrix.shard }}
         run: ci/sim/campaign.sh $((GITHUB_RUN_NUMBER * 10000000 + SHARD * 1000000))

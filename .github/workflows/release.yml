@@ -34,8 +34,8 @@ jobs:
           # The container below could not run the build scripts that this machine compiles.
           CARGO_TARGET_DIR: target/training
         run: |
-          rustup toolchain install 1.95 --profile minimal --component llvm-tools --target wasm32-unknown-unknown
-          rustup default 1.95
+          rustup toolchain install 1.100 --profile minimal --component llvm-tools --target wasm32-unknown-unknown
+          rustup default 1.100
           ci/dist.sh train >>"$GITHUB_ENV"
       # On Linux, this builds in a container with glibc 2.28, so that the binary runs on older systems too.
       - uses: PyO3/maturin-action@v1
@@ -43,7 +43,7 @@ jobs:
           maturin-version: v1.17.3
           working-directory: python
           target: ${{ matrix.target }}
-          rust-toolchain: "1.95"
+          rust-toolchain: "1.100"
           manylinux: "2_28"
           docker-options: -e CARTWHEEL_COMMIT -e CARTWHEEL_EMBED_PLAYGROUND -e RUSTFLAGS -e CFLAGS
           args: --profile dist --locked --out dist

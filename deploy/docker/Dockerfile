@@ -2,7 +2,7 @@
 #   docker build -f deploy/docker/Dockerfile -t cartwheel .
 # Add `--build-arg CARTWHEEL_COMMIT=$(git rev-parse HEAD)` to embed the commit. Also add `--build-arg
 # PROFILE=dist` for the faster binary used in releases, which takes several times as long.
-FROM rust:1.95-alpine AS build
+FROM rust:1.100-alpine AS build
 ARG PROFILE=release
 ARG CARTWHEEL_COMMIT
 RUN apk add --no-cache bash gcc musl-dev
