@@ -58,6 +58,7 @@ impl Tls {
 
     fn config(&self) -> Result<Arc<ClientConfig>, Error> {
         let fail = |error: rustls::Error| Error::Setup(format!("TLS: {error}"));
+        #[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .map_err(fail)?

@@ -77,8 +77,13 @@ pub fn print_result<T: Serialize>(
     result: &T,
     show: impl FnOnce(&T) -> String,
 ) -> Result<ExitCode> {
-    let text = if json { to_json(result) } else { show(result) };
-    print_success(&text)
+    print_json_or(json, result, show);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Like [`print_result`], for a command whose exit status depends on the result.
+pub fn print_json_or<T: Serialize>(json: bool, result: &T, show: impl FnOnce(&T) -> String) {
+    print_line(&if json { to_json(result) } else { show(result) });
 }
 
 pub fn to_json(report: &impl Serialize) -> String {
@@ -93,8 +98,12 @@ pub fn success_if(has_succeeded: bool) -> ExitCode {
     }
 }
 
-pub fn report_bad_input(message: &impl Display) -> ExitCode {
+pub fn print_error(message: &impl Display) {
     print_problem(Level::ERROR, &format!("cartwheel: {message}"));
+}
+
+pub fn report_bad_input(message: &impl Display) -> ExitCode {
+    print_error(message);
     ExitCode::from(BAD_INPUT)
 }
 
@@ -105,7 +114,7 @@ pub fn print_refusal(why: &str) -> Result<ExitCode> {
 }
 
 pub fn report_failure(message: &impl Display) -> ExitCode {
-    report_bad_input(message);
+    print_error(message);
     ExitCode::FAILURE
 }
 

@@ -15,7 +15,7 @@ use super::object::bucket_path;
 use super::pages::Pages;
 use crate::common::client::Client;
 use crate::common::files::read_input_line;
-use crate::common::output::{counted, print_progress, print_result, report_bad_input, spinner, warn};
+use crate::common::output::{counted, print_json_or, print_progress, report_bad_input, spinner, warn};
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -190,12 +190,12 @@ async fn run_size(client: &Client, target: &BucketArgs, json: bool) -> Result<Ex
         warn_of_no_keys(client, &bucket);
     }
 
-    print_result(json, &size_report(client, &bucket, &size), |_| {
+    print_json_or(json, &size_report(client, &bucket, &size), |_| {
         let keys = counted(size.keys as usize, "key");
         let with_siblings = size.keys_with_siblings;
         let bytes = HumanBytes(size.bytes);
         format!("{bucket} has {keys}, {with_siblings} with siblings; the values total {bytes}")
-    })?;
+    });
     Ok(doubts::finish_listing(client))
 }
 
@@ -220,11 +220,11 @@ async fn run_delete(client: &Client, bucket: &Bucket, json: bool) -> Result<Exit
 
     let mut report = size_report(client, bucket, &size);
     report["warnings"] = json!(warnings);
-    print_result(json, &report, |_| {
+    print_json_or(json, &report, |_| {
         let bytes = HumanBytes(size.bytes);
         let verb = if is_complete { "reset" } else { "kept" };
         format!("deleted {keys} ({bytes}) from {bucket} and {verb} its properties")
-    })?;
+    });
     Ok(ExitCode::from(if is_complete {
         0
     } else {

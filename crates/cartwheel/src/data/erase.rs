@@ -18,7 +18,7 @@ use super::names::{NameArgs, name};
 use super::object::{KeyArgs, Target};
 use super::write::delete_all_versions;
 use crate::common::client::Client;
-use crate::common::output::{print_result, spinner};
+use crate::common::output::{print_json_or, spinner};
 use crate::common::survey::{NodeSurvey, members};
 use crate::operate::cluster::upkeep::compact_members;
 
@@ -107,7 +107,7 @@ pub async fn run(client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
         copies,
         former_members: former.map(|member| member.name).collect(),
     };
-    print_result(json, &erasure, |erasure| text(erasure, &keys))?;
+    print_json_or(json, &erasure, |erasure| text(erasure, &keys));
     let has_counts = keys.iter().any(|(_, remainder)| *remainder == Remainder::Counts);
     Ok(if erasure.copies.is_empty() && !has_counts {
         ExitCode::SUCCESS

@@ -30,8 +30,7 @@ use super::names::{Bucket, NameArgs, bucket_name, name};
 use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
 use crate::common::output::{
-    BAD_INPUT, print_line, print_progress, progress_bar, report_bad_input, report_failure, spinner,
-    success_if, to_json, warn,
+    BAD_INPUT, print_error, print_line, print_progress, progress_bar, spinner, success_if, to_json, warn,
 };
 
 /// A batch is sent as soon as it reaches this size.
@@ -238,7 +237,7 @@ fn print_outcome(summary: &Summary, json: bool) {
     if let Some(replacing) = &summary.replacing
         && let Some(why) = &replacing.too_recent
     {
-        report_failure(why);
+        print_error(why);
     }
     if let Some(why) = &summary.error {
         let advice = if summary.keys() > 0 {
@@ -246,7 +245,7 @@ fn print_outcome(summary: &Summary, json: bool) {
         } else {
             ""
         };
-        report_bad_input(&format!("{why}{advice}"));
+        print_error(&format!("{why}{advice}"));
     }
 }
 

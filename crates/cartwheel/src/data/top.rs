@@ -14,7 +14,7 @@ use indicatif::HumanBytes;
 
 use super::names::bucket_name;
 use crate::common::client::Client;
-use crate::common::output::{counted, print_result, spinner};
+use crate::common::output::{counted, print_json_or, spinner};
 use crate::common::table::Table;
 
 /// The exit status if a member is not included.
@@ -45,7 +45,7 @@ pub async fn run(client: &Client, Args { seconds, rows }: &Args, json: bool) -> 
     );
 
     let report: TopReport = client.decode(&response)?;
-    print_result(json, &report, text)?;
+    print_json_or(json, &report, text);
     Ok(if report.missing.is_empty() {
         ExitCode::SUCCESS
     } else {

@@ -4,7 +4,6 @@ mod log;
 #[cfg(target_os = "linux")]
 mod systemd;
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -131,7 +130,7 @@ async fn serve(settings: Settings, log: &Log, stop_with_input: bool) -> Result<E
     let reloader = settings.reloader.clone();
     let result = tokio::select! {
         result = cartwheel_node::serve(settings, Box::pin(stop)) => result,
-        never = follow_reloads(&reloader, hangups, log) => match never {},
+        never = follow_reloads(&reloader, hangups, log) => never,
     };
     match result {
         Ok(()) => Ok(ExitCode::SUCCESS),
@@ -141,7 +140,7 @@ async fn serve(settings: Settings, log: &Log, stop_with_input: bool) -> Result<E
 }
 
 /// Reloads the configuration on each of the `hangups`, and applies the log level after any reload.
-async fn follow_reloads(reloader: &Reloader, mut hangups: Signal, log: &Log) -> Infallible {
+async fn follow_reloads(reloader: &Reloader, mut hangups: Signal, log: &Log) -> ! {
     let mut changes = reloader.subscribe();
     loop {
         tokio::select! {

@@ -2,11 +2,11 @@
 
 use std::process::{self, ExitCode};
 
-use crate::common::output::{BAD_INPUT, CommandResult, report_bad_input};
+use crate::common::output::{BAD_INPUT, CommandResult, print_error};
 
 pub fn run() -> CommandResult {
     cartwheel_app::process::serve(|why| {
-        report_bad_input(&why);
+        print_error(&why);
         process::exit(BAD_INPUT.into())
     });
     Ok(ExitCode::SUCCESS)

@@ -19,7 +19,6 @@ mod stream;
 mod types;
 mod web_pages;
 
-use std::convert::Infallible;
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -159,7 +158,7 @@ async fn serve_requests(
         if client.permit.state() != ConnectionState::Pending {
             client.permit.set_state(ConnectionState::Busy);
         }
-        async move { Ok::<_, Infallible>(serve_request(request, &client).await) }
+        async move { Ok::<_, !>(serve_request(request, &client).await) }
     });
 
     let connection = http1::Builder::new()

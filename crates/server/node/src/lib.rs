@@ -88,5 +88,5 @@ pub use telemetry::panics::log_panics;
 pub use telemetry::rejections::RejectionReport;
 pub use tls::{
     ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateId, CertificateReport,
-    Revocation, Stream, TlsFileError, hosts_of, tls_cause,
+    Revocation, Stream, TlsFileError, crypto_provider, hosts_of, tls_cause,
 };

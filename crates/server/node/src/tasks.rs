@@ -9,7 +9,6 @@
 
 #![expect(clippy::disallowed_methods, reason = "each task gets its owner here")]
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
@@ -103,7 +102,7 @@ pub(crate) struct Supervisor(watch::Sender<Option<Crash>>);
 
 impl Supervisor {
     /// Starts a service, which runs until the returned task is dropped.
-    pub fn spawn(&self, name: &'static str, work: impl Future<Output = Infallible> + Send + 'static) -> Task {
+    pub fn spawn(&self, name: &'static str, work: impl Future<Output = !> + Send + 'static) -> Task {
         let first_crash = self.0.clone();
         Task(Some(tokio::spawn(async move {
             let Err(crash) = catch_crash(name, work).await;
@@ -143,11 +142,11 @@ impl Connections {
     pub async fn wait_for<T>(&mut self, accept: impl Future<Output = T>) -> T {
         let free = async {
             self.join_all().await;
-            pending::<Infallible>().await
+            pending::<!>().await
         };
         tokio::select! {
             biased;
-            never = free => match never {},
+            never = free => never,
             accepted = accept => accepted,
         }
     }

@@ -24,7 +24,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 pub use caller::{CallerIdentity, CallerTls};
 pub use error_text::tls_cause;
 pub use expiry::{CertificateReport, WARNING_DAYS as CERTIFICATE_WARNING_DAYS};
-pub use files::TlsFileError;
+pub use files::{TlsFileError, crypto_provider};
 pub use renewal::hosts_of;
 pub use revocation::{CertificateId, Revocation};
 

@@ -30,7 +30,7 @@ use crate::common::backup_folder::{Copied, State};
 use crate::common::client::runtime;
 use crate::common::duration::now_ms;
 use crate::common::files::keep_new_files_private;
-use crate::common::output::{CommandResult, counted, print_line, report_failure, to_json, warn};
+use crate::common::output::{CommandResult, counted, print_error, print_line, report_failure, to_json, warn};
 
 const INTERRUPTIONS_MAX: usize = 20;
 
@@ -157,7 +157,7 @@ impl Job<'_> {
         }
 
         if let Err(why) = pruned {
-            report_failure(&format!(
+            print_error(&format!(
                 "the backup is usable, but old ones were not deleted: {why}; fix that, and run `cartwheel backup \
                  prune`"
             ));

@@ -10,7 +10,6 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -80,7 +79,7 @@ impl Verifier {
         let mut roots = RootCertStore::empty();
         roots.add(self.authority.clone())?;
         let roots = Arc::new(roots);
-        let provider = Arc::new(default_provider());
+        let provider = cartwheel_node::crypto_provider();
         let now = UnixTime::now();
         let server = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build()?;
         server.verify_client_cert(certificate, &[], now)?;

@@ -13,7 +13,7 @@ use serde::Serialize;
 use crate::common::advice::next_command;
 use crate::common::client::Client;
 use crate::common::duration::seconds;
-use crate::common::output::{counted, print_progress, print_result, success_if};
+use crate::common::output::{counted, print_json_or, print_progress, success_if};
 use crate::common::survey::{NodeSurvey, Survey, active_members, survey};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -55,7 +55,7 @@ pub struct Args {
 
 pub async fn run(client: &Client, args: Args, json: bool) -> Result<ExitCode> {
     let verdict = wait_for_verdict(client, args).await?;
-    print_result(json, &verdict, Verdict::text)?;
+    print_json_or(json, &verdict, Verdict::text);
     Ok(success_if(verdict.ok))
 }
 

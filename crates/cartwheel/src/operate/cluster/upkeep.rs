@@ -10,7 +10,9 @@ use serde::Serialize;
 
 use crate::common::advice::next_command;
 use crate::common::client::Client;
-use crate::common::output::{counted, print_progress, print_result, progress_bar, spinner, success_if};
+use crate::common::output::{
+    counted, print_json_or, print_progress, print_result, progress_bar, spinner, success_if,
+};
 use crate::common::survey::{NodeSurvey, join_in_order, members};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -28,7 +30,7 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
 
     let damaged = after.damaged_files.saturating_sub(before.damaged_files) as usize;
     let checked = HumanBytes(after.scrub_bytes_read);
-    print_result(json, &after, |_| match damaged {
+    print_json_or(json, &after, |_| match damaged {
         0 if after.damaged_files > 0 => {
             let repaired = counted(after.damaged_files as usize, "damaged file");
             format!("{node} checked {checked} and found no new damage; it repaired {repaired} earlier")
@@ -41,7 +43,7 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
             next_command("cluster transfers --watch"),
             next_command("cluster ok-to-stop")
         ),
-    })?;
+    });
     Ok(success_if(damaged == 0))
 }
 
@@ -55,9 +57,9 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
 
 pub async fn compact_all(client: &Client, json: bool) -> Result<ExitCode> {
     let all = compact_members(client, &members(client).await?).await;
-    print_result(json, &all, |all| {
+    print_json_or(json, &all, |all| {
         Vec::from_iter(all.iter().map(MemberCompaction::line)).join("\n")
-    })?;
+    });
     Ok(success_if(all.iter().all(|member| member.error.is_none())))
 }
 

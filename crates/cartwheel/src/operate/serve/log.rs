@@ -13,7 +13,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use crate::common::journal;
-use crate::common::output::report_bad_input;
+use crate::common::output::print_error;
 
 const WAITING_LINES_MAX: usize = 10_000;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -71,7 +71,7 @@ impl Log {
         _ = std::thread::Builder::new().spawn(move || {
             drop(self.guard);
             if let Some(error) = last_error {
-                report_bad_input(&error);
+                print_error(&error);
             }
             drop(flushing);
         });

@@ -3,7 +3,6 @@
 //! Any web page in the user's browser, and any other user of the machine, can reach that interface. Every
 //! path therefore starts with a secret, and a request's host and origin (if any) must refer to this server.
 
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
@@ -144,10 +143,7 @@ fn random_secret() -> Result<u128, getrandom::Error> {
     Ok(u128::from(high) << 64 | u128::from(low))
 }
 
-async fn respond(
-    server: Arc<Server>,
-    request: Request<Incoming>,
-) -> Result<Response<Full<Bytes>>, Infallible> {
+async fn respond(server: Arc<Server>, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, !> {
     let (status, content_type, body) = match route(server, request).await {
         Ok((content_type, body)) => (StatusCode::OK, content_type, body),
         Err(Refusal { status, message }) => (status, "text/plain; charset=utf-8", message.into()),

@@ -61,7 +61,7 @@ impl Pool {
     fn add_if(&self, bytes: usize, has_room: impl Fn(usize) -> bool) -> bool {
         let add = |used| has_room(used).then_some(used + bytes);
         self.used
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, add)
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, add)
             .is_ok()
     }
 }

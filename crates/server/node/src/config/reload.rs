@@ -4,7 +4,6 @@
 //! once. An operator may replace several files one by one, so invalid content is only logged if it is
 //! unchanged at the next check.
 
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -185,7 +184,7 @@ impl<T: Send + Sync + 'static, E: Display + Send + 'static> ReloadedFiles<T, E> 
         *self.error.lock() = Some(format!("the previous {} are still in use: {why}", self.subject));
     }
 
-    pub async fn watch(self: Arc<Self>) -> Infallible {
+    pub async fn watch(self: Arc<Self>) -> ! {
         loop {
             tokio::time::sleep(RELOAD_INTERVAL).await;
             *self.reading_since.lock() = Some(Instant::now());

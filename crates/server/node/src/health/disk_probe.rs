@@ -1,6 +1,5 @@
 //! Periodic test writes, so that even an idle node notices when its disk hangs, fails or disappears.
 
-use std::convert::Infallible;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -54,7 +53,7 @@ impl DiskProbe {
     }
 
     /// Runs probes sequentially, so a hung disk ties up only one thread.
-    pub async fn run(self: Arc<Self>) -> Infallible {
+    pub async fn run(self: Arc<Self>) -> ! {
         let mut file = None;
         loop {
             self.state.lock().running_since = Some(Instant::now());

@@ -4,7 +4,6 @@
 //! parsed request's original spellings. Only hyper can create that extension, so this module has it parse a
 //! synthetic request with the desired names.
 
-use std::convert::Infallible;
 use std::future::{Future, ready};
 use std::io::Cursor;
 use std::pin::pin;
@@ -95,7 +94,7 @@ fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
     let parsed = Mutex::new(None);
     let service = service_fn(|request: Request<Incoming>| {
         *parsed.lock() = Some(request.into_parts().0.extensions);
-        ready(Ok::<_, Infallible>(Response::new(Empty::<Bytes>::new())))
+        ready(Ok::<_, !>(Response::new(Empty::<Bytes>::new())))
     });
     let stream = TokioIo::new(Cursor::new((head + "\r\n").into_bytes()));
     let mut builder = http1::Builder::new();

@@ -6,7 +6,6 @@
 //! reason. A later attempt can succeed, for example once disk space has been freed. For the same reason,
 //! `/health` returns 200: a supervisor that killed the process would only make the node start over.
 
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -83,7 +82,7 @@ pub(super) async fn serve_unavailable<T>(settings: &Settings, why: &str, work: i
     let serve = async {
         loop {
             match runtime::listen(settings.file.http).await {
-                Ok(listener) => return answer_all(&listener, pages).await,
+                Ok(listener) => answer_all(&listener, pages).await,
                 Err(_) => sleep(LISTEN_PAUSE).await,
             }
         }
@@ -137,19 +136,19 @@ pub(super) async fn serve_while_starting<T>(
 async fn serve_until<T>(
     settings: &Settings,
     facts: Facts,
-    serve: impl Future<Output = Infallible>,
+    serve: impl Future<Output = !>,
     work: impl Future<Output = T>,
 ) -> T {
     tokio::select! {
         // The health must be up to date before the first client is answered.
         biased;
-        never = watch_without_store(&settings.health, &facts) => match never {},
+        never = watch_without_store(&settings.health, &facts) => never,
         result = work => result,
-        never = serve => match never {},
+        never = serve => never,
     }
 }
 
-async fn answer_all(listener: &TcpListener, pages: Pages) -> Infallible {
+async fn answer_all(listener: &TcpListener, pages: Pages) -> ! {
     let limiter = ConnectionLimiter::new(CONNECTIONS_MAX, CONNECTIONS_MAX as usize);
     let mut connections = Connections::default();
     loop {
@@ -173,7 +172,7 @@ async fn answer_once(mut stream: TcpStream, from: IpAddr, pages: Pages) {
             "/metrics" if !is_admitted => unavailable(&pages),
             path => respond(path, &pages),
         };
-        async move { Ok::<_, Infallible>(response) }
+        async move { Ok::<_, !>(response) }
     });
     let mut server = http1::Builder::new();
     server

@@ -1,6 +1,5 @@
 //! The background task that keeps the health up to date, whether or not anyone queries it.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,13 +19,13 @@ const INTERVAL_UNTIL_SERVING: Duration = Duration::from_millis(50);
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Monitors a running node.
-pub(crate) async fn watch_node(api: Arc<ClientApi>, probe: Arc<DiskProbe>) -> Infallible {
+pub(crate) async fn watch_node(api: Arc<ClientApi>, probe: Arc<DiskProbe>) -> ! {
     loop {
         let request = |answer| NodeRequest::Health(api.settings.with_security(&api.gate), answer);
         let node = match timeout(SERVER_TIMEOUT, api.send_request(request)).await {
             Ok(Ok(node)) => Some(node),
             // The owner of the server task knows why it has ended, and takes over.
-            Ok(Err(_stopped)) => return std::future::pending().await,
+            Ok(Err(_stopped)) => std::future::pending().await,
             Err(_timed_out) => None,
         };
 
@@ -60,7 +59,7 @@ fn file_facts(api: &ClientApi) -> Box<FileFacts> {
 }
 
 /// Monitors a node that has no open store, and whose `facts` therefore do not change.
-pub(crate) async fn watch_without_store(health: &Health, facts: &Facts) -> Infallible {
+pub(crate) async fn watch_without_store(health: &Health, facts: &Facts) -> ! {
     loop {
         health.update(facts);
         sleep(INTERVAL).await;

@@ -1,7 +1,6 @@
 //! Starting a node: binding its ports, opening its store, and connecting its tasks.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -306,7 +305,7 @@ fn watch_files(supervisor: &Supervisor, tls: &Certificates, gate: &Gate) -> Vec<
 }
 
 /// Passes reloaded settings to the store, and to the core, which has started with `limits`.
-async fn apply_live_settings(api: Arc<ClientApi>, mut limits: BackgroundLimits) -> Infallible {
+async fn apply_live_settings(api: Arc<ClientApi>, mut limits: BackgroundLimits) -> ! {
     let mut changes = api.reloader.subscribe();
     loop {
         let live = *changes.borrow_and_update();

@@ -1,7 +1,6 @@
 //! Measurement of peers' clocks against this node's. The core needs the readings for expiry. The health
 //! checks use them too, because last-write-wins relies on individual clocks.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,7 +36,7 @@ pub(crate) async fn watch(
     credentials: Arc<Credentials>,
     own_clock: Clock,
     peer_inputs: mpsc::Sender<PeerInput>,
-) -> Infallible {
+) -> ! {
     let mut pause = RETRY_MAX;
     let mut backoff = RETRY_MIN;
     loop {

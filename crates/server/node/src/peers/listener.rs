@@ -1,6 +1,5 @@
 //! The peer port, which accepts connections from peers and reads their messages.
 
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -87,7 +86,7 @@ pub(crate) struct Inbox {
     pub responder: Responder,
 }
 
-pub(crate) async fn run(listener: TcpListener, inbox: Inbox) -> Infallible {
+pub(crate) async fn run(listener: TcpListener, inbox: Inbox) -> ! {
     let mut connections = Connections::default();
     let limiter = ConnectionLimiter::new(PEER_CONNECTIONS_MAX, PENDING_MAX);
     loop {

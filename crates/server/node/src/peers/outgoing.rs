@@ -4,7 +4,6 @@
 //! The protocol tolerates lost messages, so no task ever waits for a peer.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -269,7 +268,7 @@ pub(crate) async fn run(
     peer: Arc<Peer>,
     credentials: Arc<Credentials>,
     peer_inputs: mpsc::Sender<PeerInput>,
-) -> Infallible {
+) -> ! {
     loop {
         peer.wait_until_connection_is_due().await;
         peer.with_sender(Sender::on_connecting);
@@ -324,7 +323,7 @@ pub(crate) async fn run(
             drop(peer_inputs.send(input).await);
         }
         if peer.planted_bug == Some(PlantedBug::RefusedPeerForgotten) && reason.is_refused_connection() {
-            return std::future::pending().await;
+            std::future::pending::<()>().await;
         }
     }
 }
@@ -353,7 +352,7 @@ async fn read_acknowledgements(
     mut reader: impl AsyncRead + Unpin,
     mut buffer: BytesMut,
     peer_inputs: &mpsc::Sender<PeerInput>,
-) -> Result<Infallible, HandshakeError> {
+) -> Result<!, HandshakeError> {
     loop {
         buffer.reserve(4 << 10);
         if reader.read_buf(&mut buffer).await.map_err(FrameError::Io)? == 0 {
@@ -379,7 +378,7 @@ async fn write_messages(
     peer: &Peer,
     mut writer: impl AsyncWrite + Unpin,
     peer_inputs: &mpsc::Sender<PeerInput>,
-) -> Result<Infallible, FrameError> {
+) -> Result<!, FrameError> {
     let mut out = BytesMut::new();
     loop {
         while !peer.with_sender(|sender| sender.can_transmit()) {
@@ -420,7 +419,7 @@ mod tests {
         Arc::new(Credentials::plain("test", node))
     }
 
-    fn link_to(address: Endpoint) -> (Arc<Peer>, Task<Infallible>) {
+    fn link_to(address: Endpoint) -> (Arc<Peer>, Task<!>) {
         let addresses = AddressBook::new(address, None, Resolver::default());
         let peer = Arc::new(Peer::new("n2".to_owned(), addresses, 10));
         let link = run(Arc::clone(&peer), credentials("n1"), mpsc::channel(1).0);

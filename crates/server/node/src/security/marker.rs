@@ -1,7 +1,6 @@
 //! A marker file that records that security is enabled. A node that loses the cluster state then admits
 //! nobody, rather than everybody, until it has learned the users from a peer.
 
-use std::convert::Infallible;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -57,7 +56,7 @@ impl Marker {
     }
 
     /// Writes each change to the disk.
-    pub async fn save_changes(self) -> Infallible {
+    pub async fn save_changes(self) -> ! {
         loop {
             _ = self.0.subscribe().wait_for(|state| state.needs_saving).await;
             let State { data, is_set, .. } = self.0.borrow().clone();

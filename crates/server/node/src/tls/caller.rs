@@ -11,7 +11,7 @@ use tokio_rustls::TlsConnector;
 
 use super::error_text::explain;
 use super::expiry::days_until;
-use super::files::{TlsFileError, authorities, chain, key, mismatch, provider};
+use super::files::{TlsFileError, authorities, chain, crypto_provider, key, mismatch};
 use super::{CertificateId, Proof, Stream};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
@@ -58,7 +58,7 @@ impl CallerTls {
     pub fn new(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, FileError<TlsFileError>> {
         let ca = FileContent::read(ca)?;
         let failed = |error| ca.invalid(TlsFileError::ProtocolVersions(error));
-        let builder = ClientConfig::builder_with_provider(provider())
+        let builder = ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .map_err(failed)?
             .with_root_certificates(authorities(&ca)?);

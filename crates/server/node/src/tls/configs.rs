@@ -13,7 +13,7 @@ use rustls::{CertificateError, ClientConfig, Error, ServerConfig};
 
 use super::client_verifier::ClientVerifier;
 use super::expiry::Expiry;
-use super::files::{TlsFileError, authorities, chain, key, mismatch, provider};
+use super::files::{TlsFileError, authorities, chain, crypto_provider, key, mismatch};
 use super::renewal::ServerCertificate;
 use super::revocation_lists::RevocationLists;
 use super::{CertificateId, Proof, Withdrawals};
@@ -48,12 +48,12 @@ impl Configs {
         let roots = authorities(ca)?;
         let revocation_lists = RevocationLists::read(ca, certificate)?;
         let no_verifier = |error: VerifierBuilderError| ca.invalid(error.into());
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider())
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), crypto_provider())
             .with_crls(revocation_lists.lists.clone())
             .allow_unknown_revocation_status()
             .build()
             .map_err(no_verifier)?;
-        let server_verifier = WebPkiServerVerifier::builder_with_provider(roots, provider())
+        let server_verifier = WebPkiServerVerifier::builder_with_provider(roots, crypto_provider())
             .with_crls(revocation_lists.lists.clone())
             .allow_unknown_revocation_status()
             .build()
@@ -67,14 +67,14 @@ impl Configs {
         };
 
         let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
-        let server = ServerConfig::builder_with_provider(provider())
+        let server = ServerConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
             .with_client_cert_verifier(Arc::clone(&verifier))
             .with_single_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
 
-        let mut client = ClientConfig::builder_with_provider(provider())
+        let mut client = ClientConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
             .with_webpki_verifier(server_verifier)
@@ -105,7 +105,7 @@ impl Configs {
         if let [ca, ..] = client_ca {
             let roots = authorities(ca)?;
             revocation_lists = RevocationLists::read(ca, certificate)?;
-            verifier = WebPkiClientVerifier::builder_with_provider(roots, provider())
+            verifier = WebPkiClientVerifier::builder_with_provider(roots, crypto_provider())
                 .with_crls(revocation_lists.lists.clone())
                 .allow_unknown_revocation_status()
                 .allow_unauthenticated()
@@ -113,7 +113,7 @@ impl Configs {
                 .map_err(|error| ca.invalid(error.into()))?;
         }
 
-        let mut server = ServerConfig::builder_with_provider(provider())
+        let mut server = ServerConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .map_err(unusable)?
             .with_client_cert_verifier(Arc::new(ClientVerifier {

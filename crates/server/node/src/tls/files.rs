@@ -111,7 +111,9 @@ fn describe_pem_error(error: &Error) -> String {
     }
 }
 
-pub(super) fn provider() -> Arc<CryptoProvider> {
+/// Returns the cryptography of all TLS connections and certificate checks.
+#[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
@@ -134,7 +136,7 @@ pub(super) fn key(file: &FileContent) -> Result<PrivateKeyDer<'static>, FileErro
         error => file.invalid(TlsFileError::NotPem(error)),
     })?;
 
-    match provider().key_provider.load_private_key(key.clone_key()) {
+    match crypto_provider().key_provider.load_private_key(key.clone_key()) {
         Ok(_) => Ok(key),
         Err(_) => Err(file.invalid(TlsFileError::UnsupportedKey)),
     }

@@ -13,7 +13,7 @@ use rustls::{CertificateError, Error, RootCertStore};
 use x509_parser::asn1_rs::{Any, Oid};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use super::files::{TlsFileError, authorities, chain, provider};
+use super::files::{TlsFileError, authorities, chain, crypto_provider};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
@@ -100,7 +100,7 @@ impl ServerCertificate {
 
     fn verify(&self, roots: &RootCertStore) -> Result<(), Error> {
         let own = ParsedCertificate::try_from(&self.own)?;
-        let algorithms = provider().signature_verification_algorithms.all;
+        let algorithms = crypto_provider().signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(
             &own,
             roots,
@@ -123,7 +123,7 @@ impl ServerCertificate {
             })
         };
 
-        let mut supported = provider().signature_verification_algorithms.all.iter();
+        let mut supported = crypto_provider().signature_verification_algorithms.all.iter();
         supported.any(|algorithm| is_used(&algorithm.signature_alg_id()))
             && !UNSUPPORTED_SIGNATURE_BYTES.contains(&parsed.signature_value.data.len())
     }

@@ -1,6 +1,5 @@
 //! The node's side of TLS. Certificates can be replaced while the node runs.
 
-use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -213,9 +212,9 @@ impl Transport {
     }
 
     /// Reloads the files when they change, and logs a warning before a certificate expires.
-    pub async fn watch(self) -> Infallible {
+    pub async fn watch(self) -> ! {
         let Some(tls) = self.0 else {
-            return std::future::pending().await;
+            std::future::pending::<!>().await
         };
         let remind = async {
             loop {

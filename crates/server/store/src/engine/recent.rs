@@ -19,8 +19,6 @@ use super::RecordChange;
 
 /// The cache's capacity. Approximate, because record sizes are estimated.
 const BYTES_MAX: u64 = 48 << 20;
-/// How many records the cache is sized for, at 2 KiB each.
-const EXPECTED_RECORDS: u64 = BYTES_MAX / 2_048;
 /// The separate capacity for records with large sets and maps, not counting the largest of them.
 const LARGE_BYTES_MAX: u64 = 96 << 20;
 /// The approximate size of a record without its versions: its key, and its entry in the cache.
@@ -73,7 +71,7 @@ impl Weighter<Key, Record> for Weight {
 
 impl Default for RecentRecords {
     fn default() -> Self {
-        let records = Cache::with_weighter(usize::try_from(EXPECTED_RECORDS).unwrap_or(0), BYTES_MAX, Weight);
+        let records = Cache::with_weighter(BYTES_MAX, Weight);
         Self(Mutex::new(State {
             records,
             large_records: LargeCache::new(LARGE_BYTES_MAX),

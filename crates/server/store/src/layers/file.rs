@@ -26,7 +26,7 @@ impl LayerName {
 }
 
 pub fn frame(page: &[u8]) -> Vec<u8> {
-    let body = with_checksum(lz4_flex::compress_prepend_size(page));
+    let body = with_checksum(lz4_flex::block::compress_prepend_size(page));
     [&(body.len() as u32).to_le_bytes()[..], &body].concat()
 }
 
@@ -65,7 +65,7 @@ impl PageReader {
 
         let frame = self.read_frame().map_err(|error| self.damaged(error))?;
         let page = without_checksum(&frame[size_of::<u32>()..])
-            .and_then(|body| lz4_flex::decompress_size_prepended(body).ok())
+            .and_then(|body| lz4_flex::block::decompress_size_prepended(body).ok())
             .and_then(|page| Page::decode(&page.into()))
             .ok_or_else(|| self.damaged("it fails its checksum"))?;
         self.offset += frame.len() as u64;

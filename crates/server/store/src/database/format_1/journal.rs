@@ -193,7 +193,7 @@ impl StoredEntry<'_> {
                 let value = match (is_set, compression) {
                     (false, _) => None,
                     (true, 0) => Some(value.into()),
-                    (true, 1) => Some(lz4_flex::decompress(value, value_bytes).ok()?.into()),
+                    (true, 1) => Some(lz4_flex::block::decompress(value, value_bytes).ok()?.into()),
                     (true, _) => return None,
                 };
                 Some(Entry::Change {
