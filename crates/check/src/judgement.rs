@@ -270,7 +270,8 @@ excuses! {
     /// A documented limit of Cartwheel that excuses what would otherwise be a violation.
     Exemption, limit;
     RepeatedByClient = "repeated_by_client": "A write that its client retries may take effect twice",
-    OneValueBucket = "one_value_bucket": "A bucket that keeps one value drops concurrent writes",
+    OneValueBucket = "one_value_bucket": "In a bucket that keeps one value, a write replaces others that its \
+        client has not read",
     PrunedPast = "pruned_past": "A version may return after many later actors have written its key",
     LastCopyDestroyed = "last_copy_destroyed": "A write may be lost if its last readable copy is destroyed",
     RolledBack = "rolled_back": "Restoring the whole cluster undoes the writes since the backups",

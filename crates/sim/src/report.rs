@@ -181,6 +181,10 @@ impl Report {
         scenario: &ScenarioFile,
         keys: u64,
     ) -> Self {
+        for fault in scenario.standing_faults() {
+            *self.counters.entry(fault.counter).or_default() += 1;
+        }
+
         let succeeded = self.gets.succeeded + self.puts.succeeded;
         self.availability = succeeded as f64 / self.operations() as f64;
         self.acked_writes += verdict.acked_writes;

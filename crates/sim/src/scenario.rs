@@ -31,6 +31,7 @@ mod read_policy;
 mod request_file;
 mod settling;
 mod shorthand;
+mod standing_faults;
 pub(crate) mod suggestions;
 mod units;
 mod visits;

@@ -392,28 +392,7 @@ fn a_retired_node_is_refused_until_its_name_joins_again() {
 #[ignore = "second tier: slow"]
 fn a_removed_node_hands_over_its_writes_but_learns_no_password() {
     let mut shop = Shop::start(4);
-    shop.members[..3].iter_mut().for_each(|member| member.node.kill());
-    wait_until("n4 alone acknowledges a write", || {
-        let admin = &shop.members[3].admin;
-        let mut put = admin.command();
-        put.args([
-            "put",
-            "carts",
-            "alice",
-            "milk",
-            "-w",
-            "1",
-            "--blind",
-            "--node",
-            &admin.url(),
-        ]);
-        put.output().expect("the binary").status.success()
-    });
     shop.members[3].node.kill();
-    shop.members[..3]
-        .iter_mut()
-        .for_each(|member| member.node.spawn());
-    shop.members[..3].iter().for_each(Member::wait_until_ready);
     shop.run("cluster remove n4");
     wait_until("the removal is committed", || {
         shop.try_run("cluster commit").is_ok()
@@ -421,18 +400,36 @@ fn a_removed_node_hands_over_its_writes_but_learns_no_password() {
     shop.wait_for_status("n4", "removed");
     shop.run("admin security add-user alice password=milk --from 127.0.0.1/32");
 
-    let n4 = &mut shop.members[3];
-    n4.node.spawn();
-    n4.node.wait_until_logged("was removed");
-    let users = n4
-        .admin
-        .get("/cartwheel/security")
-        .expect("answered")
-        .values()
-        .concat();
-    assert!(users.contains("bob") && !users.contains("alice"), "{users}");
+    // Alone, n4 cannot know that it was removed.
+    shop.members[..3].iter_mut().for_each(|member| member.node.kill());
+    shop.members[3].node.spawn();
+    wait_until("n4 acknowledges a write", || {
+        let admin = &shop.members[3].admin;
+        let mut put = admin.command();
+        put.args("put carts alice milk -w 1 --blind --node".split(' '));
+        put.arg(admin.url())
+            .output()
+            .expect("the binary")
+            .status
+            .success()
+    });
+
+    shop.members[..3]
+        .iter_mut()
+        .for_each(|member| member.node.spawn());
     wait_until("the write has arrived", || {
         shop.try_run("get carts alice")
             .is_ok_and(|value| value.contains("milk"))
     });
+
+    let n4 = &shop.members[3];
+    n4.node.wait_until_logged("was removed");
+    let mut users = String::new();
+    // It restarts to quarantine its data.
+    wait_until("n4 answers", || {
+        let response = n4.admin.get("/cartwheel/security");
+        users = response.map_or_default(|response| response.values().concat());
+        users.contains("bob")
+    });
+    assert!(!users.contains("alice"), "{users}");
 }

@@ -67,7 +67,10 @@ pub fn load_for_application(path: &Path) -> Result<ScenarioFile, String> {
 /// Reads the scenario file at `path`, falling back to the built-in scenario of that name.
 pub fn read(path: &Path) -> Result<Cow<'static, str>, String> {
     match cartwheel_sim::bounded_file::read_to_string(path) {
-        Ok(text) => Ok(text.into()),
+        Ok(text) => match ScenarioFile::refuse_empty(&path.display().to_string(), &text) {
+            Ok(()) => Ok(text.into()),
+            Err(error) => Err(error.to_string()),
+        },
         Err(error) if is_missing(&error) => match find(path) {
             Some(scenario) => Ok(scenario.text.into()),
             None => Err(format!(

@@ -75,9 +75,6 @@ pub struct Cause {
     /// The number of sentences at the end of an incomplete chain that only quote events.
     #[serde(skip)]
     quotes: usize,
-    /// Whether the scenario has `disk.slow`, which the additional runs never remove.
-    #[serde(skip)]
-    has_slow_disks: bool,
     /// Whether the scenario has `network.connections`, in which case individual messages are never lost at
     /// random.
     #[serde(skip)]
@@ -300,7 +297,6 @@ impl Cause {
                 exemption: violation.exemption,
                 steps: BTreeSet::new(),
             },
-            has_slow_disks: !trail.slow_disks.is_empty(),
             has_connections: trail.has_connections,
             ..Self::default()
         };

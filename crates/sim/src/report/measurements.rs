@@ -27,6 +27,14 @@ pub struct Measurements {
     pub stale_reads_in_warmup: u64,
     /// The acknowledged changes of data types, which are part of the report's `acked_writes`.
     pub acked_changes: u64,
+    /// The acknowledged puts that a single-value bucket dropped in favour of a concurrent one. They do not count
+    /// as lost, because a later put without a read would have replaced them anyway.
+    pub displaced_writes: u64,
+    /// The writes that were acknowledged between a backup of the whole cluster and its restore. They do not count as
+    /// lost.
+    pub undone_writes: u64,
+    /// The fraction of the requests in the last tenth of `duration` that succeeded, if there were at least ten.
+    pub final_availability: Option<f64>,
     /// The bytes that all journals take for an application's data types. Other runs do not measure this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_type_journal_bytes: Option<u64>,
@@ -68,9 +76,9 @@ pub struct Measurements {
     /// The time from the end of all faults until all homes (primary replicas) of each key agree, at a
     /// resolution of 100 ms.
     pub converge_us: Option<u64>,
-    /// The mean time from when a node stops until another node suspects it.
+    /// The mean time from when a node stops or pauses until another node suspects it.
     pub detect_first_us: Option<u64>,
-    /// The mean time from when a node stops until all running members suspect it.
+    /// The mean time from when a node stops or pauses until all running members suspect it.
     pub detect_all_us: Option<u64>,
     /// How often a node started to suspect a peer that was not down, paused or cut off from it. `None` in the
     /// leader-based design.
@@ -119,6 +127,11 @@ impl Measurements {
     /// Returns the faults that took effect, in order.
     pub fn faults(&self) -> &[super::timeline::FaultPeriod] {
         &self.faults
+    }
+
+    /// Returns when the period of [`final_availability`](Self::final_availability) begins.
+    pub(crate) fn final_period_start_ns(duration_ns: u64) -> u64 {
+        duration_ns - duration_ns / 10
     }
 
     /// Returns the protocol states that the run reached.

@@ -1,7 +1,11 @@
 //! Why a run has no value for a figure.
 
 /// The beginnings of figures' names, each with the reason why such a figure can be missing.
-const REASONS: [(&[&str], &str); 17] = [
+const REASONS: [(&[&str], &str); 18] = [
+    (
+        &["final_availability"],
+        "the last tenth of `duration` had fewer than ten requests",
+    ),
     (
         &["availability", "first_attempt_availability", "gap_us"],
         "no request was sent",

@@ -15,7 +15,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use cartwheel_check::{CheckResult, Copies, Copy, Judgement, Outcome, Violation, ViolationKind, WriteId};
+use cartwheel_check::{
+    CheckResult, Copies, Copy, Judgement, Outcome, Verdict, Violation, ViolationKind, WriteId,
+};
 use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
@@ -319,7 +321,9 @@ impl Checkpoints {
         // Later checks will find again what remains, so count only what disappears with the old writes.
         let with_old_writes = run.check_keys(&states);
         let is_old = |request| has_begun(&requests_begun, request);
+        let undone_before = run.clients.log.count_acknowledged(&undone);
         run.clients.forget(&obsolete, is_old);
+        run.meter.undone_writes += undone_before - run.clients.log.count_acknowledged(&undone);
         let without_them = run.check_keys(&states);
         self.judgement.add(&difference(&with_old_writes, &without_them));
 
@@ -351,8 +355,10 @@ impl Checkpoints {
         });
 
         let copies = as_single_copies(run.clients, states);
-        let mut lost = run.check_history(&history, &copies).lost;
+        let (Verdict { mut lost, .. }, mut displaced) = run.check_history(&history, &copies);
         lost.retain(|lost| truth.is_obsolete(lost.write.id, obsolete));
+        displaced.retain(|write| truth.is_obsolete(*write, obsolete));
+        run.meter.displaced_writes += displaced.len() as u64;
 
         history.retain(|write| truth.is_obsolete(write.id, obsolete));
         run.oracle.count_cases(&history);

@@ -4,7 +4,7 @@ use std::mem;
 use std::num::NonZeroU32;
 
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
+use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::{Boot, ClientError, Event as CoreEvent, Input, Node, Outbox, Output};
 use cartwheel_wire::DeltaWriter;
@@ -333,8 +333,8 @@ impl Simulator<'_> {
             self.nodes.names.receiver(from, to, message)
         };
 
-        if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
-            self.meter.count(Counter::DigestReplies);
+        if let Message::Replica(message) = message {
+            self.meter.on_sent(self.queue.now(), (from, to), message);
         }
         self.attach_load(from, to, message);
         let traffic = self

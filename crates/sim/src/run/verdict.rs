@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{
     Copies, Copy, Delays, DivergedKey, History, Judgement, KeyHistory, KeyKind, LostWrite, Observations,
-    Outage, Outcome, ServiceLog, Verdict, Violation, ViolationKind, judge_guarantees, judge_service,
+    Outage, Outcome, ServiceLog, Verdict, Violation, ViolationKind, WriteId, judge_guarantees, judge_service,
 };
 use cartwheel_core::Key;
 use cartwheel_core::version::{Policy, Siblings};
 
 use super::checkpoints::Checkpoints;
 use crate::oracles::Oracle;
+use crate::oracles::evidence::version_drops::Order;
 use crate::report::{CONVERGE, Report, Violations};
 use crate::run::faults::Faults;
 use crate::run::observers::meter::Meter;
@@ -52,7 +53,9 @@ impl Evidence<'_> {
         } else {
             self.merged_copies()
         };
-        let mut verdict = self.check_history(&history, &copies);
+        let (mut verdict, displaced) = self.check_history(&history, &copies);
+        self.meter.displaced_writes += displaced.len() as u64;
+        self.meter.undone_writes += self.clients.log.count_acknowledged(&undone);
         self.note_lost(&verdict.lost);
         verdict.diverged = self.diverged_keys();
         self.finish_counters(&history, &verdict, checkpoints);
@@ -130,17 +133,23 @@ impl Evidence<'_> {
         None
     }
 
-    pub(crate) fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
+    /// Also returns the acknowledged writes that lost to a concurrent one, and were overwritten later.
+    pub(crate) fn check_history(&self, history: &History, copies: &Copies) -> (Verdict, Vec<WriteId>) {
         let mut verdict = self.oracle.check_history(history, copies);
-        if !verdict.lost.is_empty() {
-            self.remove_overwritten(&mut verdict.lost, copies);
+        if verdict.lost.is_empty() {
+            return (verdict, Vec::new());
         }
-        verdict
+
+        let mut displaced = self.take_overwritten(&mut verdict.lost, copies);
+        displaced.retain(|write| {
+            self.oracle.version_drops.order_of_replacement(*write) == Some(Order::Concurrent)
+        });
+        (verdict, displaced)
     }
 
-    /// Removes from `lost` the writes that a single-value bucket has dropped, and that later puts have
-    /// overwritten.
-    fn remove_overwritten(&self, lost: &mut Vec<LostWrite>, copies: &Copies) {
+    /// Takes from `lost` the writes that a single-value bucket has dropped, and that later puts have
+    /// overwritten. A write that lost to an earlier one stays, because it never took effect.
+    fn take_overwritten(&self, lost: &mut Vec<LostWrite>, copies: &Copies) -> Vec<WriteId> {
         let truth = self.clients.truth();
         let keys = self.clients.keys();
         let until_ns = self.clients.overwritten_until_ns(|key| {
@@ -155,20 +164,20 @@ impl Evidence<'_> {
             survivors
         });
 
-        lost.retain(|LostWrite { write, .. }| {
-            let Some((_, dropped_ns)) = self.oracle.version_drops.replacement(write.id) else {
-                return true;
-            };
-            let Some(key) = truth.key_of(write.id) else {
-                return true;
-            };
-            let Some(period) = self.oracle.findings.one_value.period(&keys[key]) else {
-                return true;
-            };
-            let was_dropped_earlier = dropped_ns < *period.start();
-            let is_overwritten = until_ns.get(&key).is_some_and(|ns| write.ended_ns <= *ns);
-            was_dropped_earlier || !is_overwritten
+        let drops = &self.oracle.version_drops;
+        let overwritten = lost.extract_if(.., |LostWrite { write, .. }| {
+            if let Some((_, dropped_ns)) = drops.replacement(write.id)
+                && let Some(key) = truth.key_of(write.id)
+                && let Some(period) = self.oracle.findings.one_value.period(&keys[key])
+            {
+                dropped_ns >= *period.start()
+                    && until_ns.get(&key).is_some_and(|ns| write.ended_ns <= *ns)
+                    && drops.order_of_replacement(write.id) != Some(Order::Earlier)
+            } else {
+                false
+            }
         });
+        overwritten.map(|lost| lost.write.id).collect()
     }
 
     /// Returns the keys whose homes differ, even if only by holding different versions of the same write.

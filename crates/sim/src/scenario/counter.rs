@@ -206,6 +206,14 @@ pub enum Counter {
     NarrowLinks,
     /// A listing was marked as partial, because it lacked a majority of some partition's homes.
     ListingsPartial,
+    /// An entry of `disk.slow` took effect.
+    SlowDisks,
+    /// `workload.rate_changes` raised the load for a while.
+    LoadSpikes,
+    /// The nodes' clocks had offsets, or drifted.
+    ClockErrors,
+    /// A coordinator sent a read again that its replica had not answered yet.
+    ReadsResent,
 }
 
 impl Counter {
@@ -262,6 +270,9 @@ impl Counter {
         Self::AimedFaults,
         Self::CoincidingFaults,
         Self::NarrowLinks,
+        Self::SlowDisks,
+        Self::LoadSpikes,
+        Self::ClockErrors,
     ];
 
     /// Returns the name of the counter in scenario files and reports.

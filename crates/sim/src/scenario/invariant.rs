@@ -6,7 +6,7 @@ use cartwheel_check::{Guarantee, Service};
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-/// An invariant that an oracle checks. See `docs/lab/promises.md` for the definitions.
+/// An invariant that an oracle checks. See `docs/contribute/exact-checks.md` for the definitions.
 #[derive(
     VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize,
 )]

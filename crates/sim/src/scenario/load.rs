@@ -117,7 +117,7 @@ impl DiskSpeeds {
         Some(slowed_ns.min((period.end - now_ns).saturating_add(usual_ns)))
     }
 
-    fn period_of(&self, disk: &SlowDisk) -> Range<u64> {
+    pub fn period_of(&self, disk: &SlowDisk) -> Range<u64> {
         let end_ns = match disk.lasts {
             Some(lasts) => disk.at.ns().saturating_add(lasts.ns()).min(self.end_ns),
             None => self.end_ns,

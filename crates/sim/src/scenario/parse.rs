@@ -100,6 +100,15 @@ impl ScenarioFile {
         })
     }
 
+    /// Refuses a `text` that sets nothing. Call this before adding settings, which would hide that.
+    pub fn refuse_empty(file: &str, text: &str) -> Result<(), ScenarioError> {
+        // Parsing reports syntax errors.
+        let Ok(document) = cartwheel_toml::document(text) else {
+            return Ok(());
+        };
+        shorthand::refuse_empty(&document).map_err(|error| ScenarioError::at_key(file, text, error))
+    }
+
     /// Like [`Self::parse`], but stops at the first mistake, and does not locate it.
     pub(super) fn parse_values(file: &str, text: &str) -> Result<Self, KeyError> {
         let mut stated = cartwheel_toml::document(text).map_err(|_| KeyError::default())?;

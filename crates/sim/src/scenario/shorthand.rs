@@ -47,22 +47,10 @@ fn wrapped<'i>(key: impl Into<Cow<'i, str>>, value: DeValue<'i>) -> DeValue<'i> 
 
 /// Rewrites the abbreviations that can be recognized by their keys.
 pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
-    // More likely a failed export than a wish for all defaults.
-    if document.is_empty() {
-        return invalid("", "the file is empty; `cartwheel help sim run` has an example");
-    }
-    if document
-        .iter()
-        .all(|(key, value)| says_nothing(key.get_ref(), value.get_ref()))
-    {
-        return invalid(
-            "",
-            "the file sets nothing; `cartwheel help sim run` has an example",
-        );
-    }
+    refuse_empty(document)?;
 
     // A single table, such as `[fault]`, stands for a list of one.
-    for name in ["fault", "zone", "visit"] {
+    for name in ["fault", "zone", "visit", "disk.slow", "workload.rate_changes"] {
         if let Some(value @ DeValue::Table(_)) = value_at(document, name) {
             *value = DeValue::Array([unspanned(value.clone())].into_iter().collect());
         }
@@ -70,10 +58,12 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
 
     let default_duration = unspanned(DeValue::String(DEFAULT_DURATION.to_string().into()));
     let duration = document.get("duration").cloned().unwrap_or(default_duration);
-    if let Some(DeValue::Array(faults)) = value_at(document, "fault") {
-        for fault in faults.iter_mut() {
-            expand_kind(fault.get_mut());
-            expand_forever(fault.get_mut(), duration.get_ref());
+    for list in ["fault", "disk.slow"] {
+        if let Some(DeValue::Array(faults)) = value_at(document, list) {
+            for fault in faults.iter_mut() {
+                expand_kind(fault.get_mut());
+                expand_forever(fault.get_mut(), duration.get_ref());
+            }
         }
     }
     for (key, value) in document.iter_mut() {
@@ -91,6 +81,24 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
         DeValue::Table(workload) => expand_workload(workload),
         _ => Ok(()),
     }
+}
+
+/// Refuses a file without settings, which is more likely a failed export than a wish for all defaults.
+pub(super) fn refuse_empty(document: &DeTable<'_>) -> Result<(), KeyError> {
+    let problem = if document.is_empty() {
+        "is empty"
+    } else if document
+        .iter()
+        .all(|(key, value)| says_nothing(key.get_ref(), value.get_ref()))
+    {
+        "sets nothing"
+    } else {
+        return Ok(());
+    };
+    invalid(
+        "",
+        format!("the file {problem}; `cartwheel help sim run` has an example"),
+    )
 }
 
 /// Returns whether an entry at the top of a file is only a label, or an empty section.
@@ -286,6 +294,13 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
             *value = wrapped("fixed", wrapped("value", value.clone()));
             true
         }
+        Problem::NotAVariant(known) if known.contains(&"fixed") => match value_at(document, &path) {
+            Some(value) if value.as_integer().is_some_and(|number| number.as_str() == "0") => {
+                *value = wrapped("fixed", wrapped("value", value.clone()));
+                true
+            }
+            _ => false,
+        },
         Problem::BareVariant => {
             let Some(value) = value_at(document, &path) else {
                 return false;
@@ -310,30 +325,40 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
     }
 }
 
-/// Replaces a fault that has `nodes`, at a path such as `fault[0].crash`, with one fault for each of them.
+/// Replaces an entry of a list that has `nodes`, at a path such as `fault[0].crash` or `disk.slow[0]`, with one
+/// entry for each of them.
 fn repeat_for_each_node(document: &mut DeTable<'_>, path: &str) -> Option<()> {
-    let (_, kind) = path
-        .strip_prefix("fault[")?
-        .split_once("].")
-        .filter(|(_, kind)| !kind.contains('.'))?;
-    let DeValue::Table(fault) = value_at(document, path)? else {
+    let (list, _) = path.rsplit_once('[')?;
+    let entry = &path[..=path.rfind(']')?];
+    let DeValue::Table(table) = value_at(document, path)? else {
         return None;
     };
-    let nodes = fault.remove("nodes")?;
-    let (first, others) = nodes.get_ref().as_array()?.split_first()?;
-    if fault.insert(unspanned("node".into()), first.clone()).is_some() {
+    if table.contains_key("node") {
         return None;
     }
+    let nodes = table.remove("nodes")?.into_inner();
+    let nodes = nodes
+        .as_array()
+        .map_or_else(|| vec![unspanned(nodes.clone())], |nodes| nodes.to_vec());
+    let (first, others) = nodes.split_first()?;
 
-    // The copies go last, so that the other faults keep their numbers in errors.
-    let mut copy = fault.clone();
-    let DeValue::Array(faults) = value_at(document, "fault")? else {
+    // The copies go last, so that the other entries keep their numbers in errors.
+    for node in others {
+        set_node(document, path, node)?;
+        let copy = unspanned(value_at(document, entry)?.clone());
+        let DeValue::Array(entries) = value_at(document, list)? else {
+            return None;
+        };
+        entries.push(copy);
+    }
+    set_node(document, path, first)
+}
+
+fn set_node<'i>(document: &mut DeTable<'i>, path: &str, node: &Spanned<DeValue<'i>>) -> Option<()> {
+    let DeValue::Table(table) = value_at(document, path)? else {
         return None;
     };
-    for node in others {
-        copy.insert(unspanned("node".into()), node.clone());
-        faults.push(unspanned(wrapped(kind.to_owned(), DeValue::Table(copy.clone()))));
-    }
+    table.insert(unspanned("node".into()), node.clone());
     Some(())
 }
 

@@ -121,7 +121,7 @@ pub(super) fn explain(error: &ValueError) -> KeyError {
         }
         Problem::MissingKey(key) => plain.of_kind(KeyErrorKind::Missing(key)),
         Problem::NoVariant => plain.of_kind(KeyErrorKind::Empty),
-        Problem::BareVariant | Problem::NotAList | Problem::Other => plain,
+        Problem::BareVariant | Problem::NotAVariant(_) | Problem::NotAList | Problem::Other => plain,
     }
 }
 

@@ -74,6 +74,13 @@ impl<'de> Deserialize<'de> for Span {
                 f.write_str("a duration of 0 or more with its unit, such as \"250us\", \"5ms\" or \"1m 30s\"")
             }
 
+            fn visit_i64<E: de::Error>(self, number: i64) -> Result<Span, E> {
+                match number {
+                    0 => Ok(Span::default()),
+                    _ => Err(E::invalid_type(de::Unexpected::Signed(number), &self)),
+                }
+            }
+
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Span, E> {
                 let found = de::Unexpected::Str(text);
                 match humantime::parse_duration(text) {

@@ -93,6 +93,13 @@ impl RequestLog {
             .map(|write| write.id)
     }
 
+    /// Returns how many of `writes` were acknowledged, and are not forgotten yet.
+    pub fn count_acknowledged(&self, writes: &BTreeSet<WriteId>) -> u64 {
+        let all = self.histories.iter().flat_map(|history| &history.writes);
+        all.filter(|write| writes.contains(&write.id) && write.outcome() == Outcome::Acked)
+            .count() as u64
+    }
+
     pub fn change_of(&self, request: RequestId) -> Option<WriteId> {
         self.changes.get(&request).copied()
     }

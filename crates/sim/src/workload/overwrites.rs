@@ -4,7 +4,8 @@
 //! The checker reports a missing write as lost unless a later client had seen it. In these buckets that is
 //! too strict: a write acknowledged before such a put started is overwritten, as both clients expect, even if
 //! the nodes had already dropped it in favour of a concurrent write. But that put, or a write that started
-//! after it, must survive: a put that has lost to an earlier write, or was destroyed, overwrites nothing.
+//! after it, must survive: a put that has lost to an earlier write, or was destroyed, overwrites nothing, and is
+//! itself lost.
 //!
 //! A client that reads before it writes replaces only what it has read.
 

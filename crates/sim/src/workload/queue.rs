@@ -5,7 +5,6 @@ use super::clients::Clients;
 use super::plan::plain_visit;
 use super::schedule::{Arrival, Task};
 use crate::report::operations::OperationRow;
-use crate::scenario::counter::Counter;
 use crate::scenario::{KindSpec, RequestKind, RequestSpec, VisitAction, VisitSpec};
 use crate::util::node_index::NodeIndex;
 
@@ -81,8 +80,7 @@ impl Clients {
             };
 
             if !self.clients[client].is_loading {
-                self.statistics.count(Counter::MissedVisits);
-                self.statistics.record_visit(false);
+                self.statistics.record_missed_visit(at.ns());
                 let missed = FinishedRequest::missed(client, node, cart as usize, kind, at.ns(), now_ns);
                 on_row(&self.row(now_ns, &missed, None));
             }

@@ -15,6 +15,9 @@ use crate::report::{Measurements, Requests};
 use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
 
+/// With fewer requests, their availability says little.
+const FINAL_REQUESTS_MIN: u64 = 10;
+
 #[derive(Debug, Default)]
 pub(crate) struct Statistics {
     warmup_ns: u64,
@@ -23,6 +26,9 @@ pub(crate) struct Statistics {
     puts: Tally,
     /// The requests that succeeded between the warm-up and the end of `duration`.
     completed: u64,
+    /// The requests that started in the last tenth of `duration`, and those of them that succeeded.
+    final_requests: u64,
+    final_successes: u64,
     gaps: Gaps,
     removals: Removals,
     /// The measurements that are plain counts.
@@ -44,6 +50,10 @@ impl Statistics {
     /// Returns whether the warm-up is over.
     pub fn is_measuring(&self, now_ns: u64) -> bool {
         now_ns >= self.warmup_ns
+    }
+
+    fn is_final(&self, start_ns: u64) -> bool {
+        start_ns >= Measurements::final_period_start_ns(self.end_ns)
     }
 
     pub fn count(&mut self, counter: Counter) {
@@ -77,6 +87,10 @@ impl Statistics {
         request.outcome = tally.record(result.map(drop), request.latency_us, request.attempts);
         request.answer = result.ok().cloned();
 
+        if self.is_final(request.start_ns) {
+            self.final_requests += 1;
+            self.final_successes += u64::from(result.is_ok());
+        }
         if result.is_ok() {
             self.completed += u64::from(self.is_measuring(now_ns) && now_ns <= self.end_ns);
             self.totals.acked_changes += u64::from(request.kind == OperationKind::Update);
@@ -106,6 +120,13 @@ impl Statistics {
     pub fn record_visit(&mut self, has_succeeded: bool) {
         self.totals.visits += 1;
         self.totals.visits_succeeded += u64::from(has_succeeded);
+    }
+
+    /// Counts a visit that arrived at `at_ns` and never started, like one failed request.
+    pub fn record_missed_visit(&mut self, at_ns: u64) {
+        self.count(Counter::MissedVisits);
+        self.record_visit(false);
+        self.final_requests += u64::from(self.is_final(at_ns));
     }
 
     /// Counts an arrival that found all clients busy.
@@ -164,6 +185,8 @@ impl Statistics {
         let measured_s = self.end_ns.saturating_sub(self.warmup_ns) as f64 / 1e9;
         Measurements {
             throughput_per_s: (measured_s > 0.0).then(|| self.completed as f64 / measured_s),
+            final_availability: (self.final_requests >= FINAL_REQUESTS_MIN)
+                .then(|| self.final_successes as f64 / self.final_requests as f64),
             get_mean_us: self.gets.mean_us(),
             put_mean_us: self.puts.mean_us(),
             gap_us: self.gaps.longest_ns.map(|ns| ns / 1_000),

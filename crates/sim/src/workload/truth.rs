@@ -146,12 +146,17 @@ impl Truth {
     /// Returns whether one client made both writes, and received the acknowledgement of `write` before it
     /// started `by`.
     pub(crate) fn follows(&self, by: WriteId, write: WriteId) -> bool {
+        let client = |id| self.get(id).map(|write| write.client);
+        client(by) == client(write) && self.is_later(by, write)
+    }
+
+    /// Returns whether `write` was acknowledged before `by`, a write to the same key, started.
+    pub(crate) fn is_later(&self, by: WriteId, write: WriteId) -> bool {
         let Some(by) = self.get(by) else { return false };
         let Some(write) = self.get(write) else {
             return false;
         };
-        let is_own = (by.client, by.key) == (write.client, write.key);
-        is_own
+        by.key == write.key
             && write
                 .acknowledged
                 .is_some_and(|number| number < by.earlier_acknowledgements)

@@ -6,6 +6,7 @@ mod cause;
 mod chrome;
 mod coincidences;
 mod determinism;
+mod experience;
 mod faults;
 mod figures;
 mod histories;

@@ -37,6 +37,8 @@ pub enum Problem {
     BareVariant,
     /// An empty table stands where a variant is expected.
     NoVariant,
+    /// A number, a boolean or a list stands where one of these variants is expected.
+    NotAVariant(&'static [&'static str]),
     NotAList,
     Other,
 }
@@ -170,8 +172,9 @@ impl<'de> Deserializer<'de> for Source<'_> {
             // An enum with a `fixed` variant is taken to be a scenario's distribution of durations.
             _ if variants.contains(&"fixed") => Err(ValueError::custom(
                 "expected a duration such as \"50ms\", or a distribution",
-            )),
-            _ => Err(ValueError::custom(expected_one_of(variants))),
+            )
+            .caused_by(Problem::NotAVariant(variants))),
+            _ => Err(ValueError::custom(expected_one_of(variants)).caused_by(Problem::NotAVariant(variants))),
         }
     }
 

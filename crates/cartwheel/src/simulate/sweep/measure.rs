@@ -68,6 +68,7 @@ pub fn measures() -> Vec<Measure> {
         Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
     ]);
     all.extend(measured! { queued_visits: Int, clients: Int });
+    all.extend(measured! { displaced_writes: Int, undone_writes: Int, final_availability: Float });
     add_experiment_measures(&mut all);
     all
 }

@@ -419,7 +419,7 @@ impl Credentials {
         }
         self.check_cluster_id(hello)?;
         self.check_release(hello)?;
-        Ok(match self.withdrawals.check_caller(proof, &hello.node)? {
+        Ok(match self.withdrawals.check_peer(proof, &hello.node)? {
             PeerTrust::Full => (callee, PeerTrust::Full),
             // A removed node may have the only copy of writes that it has acknowledged. The core takes those, and
             // nothing else.

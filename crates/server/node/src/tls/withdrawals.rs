@@ -56,7 +56,7 @@ pub(crate) struct Withdrawals(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     cluster: RwLock<Option<Arc<Cluster>>>,
-    /// The newest certificate with which each member has called.
+    /// The newest certificate that each member has shown.
     members: NewestCertificates,
     /// The same for the nodes that wait for their admission.
     applicants: NewestCertificates,
@@ -103,20 +103,16 @@ impl Withdrawals {
         }
     }
 
-    /// Checks the certificate of the peer `node`, whose name it proves.
+    /// Checks the certificate of the peer `node`, whose name it proves, and remembers that of a member or an applicant.
     pub fn check_peer(&self, proof: &Proof, node: &str) -> Result<PeerTrust, Withdrawal> {
-        match self.check(proof) {
+        let result = match self.check(proof) {
             Ok(()) => Ok(PeerTrust::Full),
             Err(Withdrawal::Retired(_)) if self.status(node).is_some_and(MemberStatus::is_gone) => {
                 Ok(PeerTrust::Retired)
             }
             Err(withdrawal) => Err(withdrawal),
-        }
-    }
+        };
 
-    /// Like [`check_peer`](Self::check_peer), and remembers the certificate of a member or an applicant.
-    pub fn check_caller(&self, proof: &Proof, node: &str) -> Result<PeerTrust, Withdrawal> {
-        let result = self.check_peer(proof, node);
         // A caller can claim any number of generations, but only one is current.
         if let Some((cluster, certificate)) = self.cluster().zip(proof.id())
             && cluster.next_name(node) == node
@@ -154,7 +150,7 @@ impl Withdrawals {
         self.cluster()?.status(NodeId::from_name(node))
     }
 
-    /// Returns the newest certificate with which each peer has called since this node started.
+    /// Returns the newest certificate that each peer has shown since this node started.
     pub fn certificates_of_peers(&self) -> BTreeMap<String, CertificateId> {
         self.0.members.0.lock().clone()
     }

@@ -65,14 +65,18 @@ pub(super) fn name(fault: &Fault) -> String {
 impl Suspects<'_> {
     /// Runs the search and appends its conclusion to `cause`.
     pub fn ask(&self, cause: &mut Cause) {
-        let besides = if cause.has_slow_disks {
-            " besides `disk.slow`"
-        } else if self.scenario.fault.is_empty() && self.scenario.network.loss.value() > 0.0 {
-            " besides `network.loss`"
-        } else {
-            ""
+        // The additional runs remove only the entries of `[[fault]]`.
+        let mut settings = Vec::from_iter(self.scenario.standing_faults().iter().map(|fault| fault.setting));
+        settings.dedup();
+        if self.scenario.network.loss.value() > 0.0 {
+            settings.push("network.loss");
+        }
+        let besides = match &settings[..] {
+            [] => String::new(),
+            _ => format!(" besides {}", and(settings.iter().map(|key| format!("`{key}`")))),
         };
-        if let Some(text) = self.sentence(&cause.faults, besides) {
+
+        if let Some(text) = self.sentence(&cause.faults, &besides) {
             cause.say(text);
         }
     }

@@ -147,6 +147,7 @@ fn mechanisms(report: &Report) -> Vec<String> {
         (Counter::AntiEntropyRepairs, "anti-entropy repair"),
         (Counter::SloppyWrites, "sloppy write"),
         (Counter::Forwards, "forward"),
+        (Counter::ReadsResent, "resent read"),
         (Counter::Suspicions, "suspicion"),
     ];
     let repairs = repairs.map(|(counter, noun)| plural(report.count(counter), noun, &format!("{noun}s")));

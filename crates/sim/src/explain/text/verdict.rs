@@ -6,17 +6,13 @@ use super::{checks, row};
 use crate::explain::cause;
 use crate::report::failure::Failure;
 use crate::report::symptom::Symptom;
-use crate::report::{CONVERGE, NO_LOST_ACK, Report, Verdict};
+use crate::report::{CONVERGE, NO_LOST_ACK, Report, Verdict, percent};
 use crate::scenario::counter::Counter;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, plural};
 
-/// Under these exemptions, an acknowledged write may be gone without counting as lost.
-const EXEMPT_LOSSES: [Exemption; 3] = [
-    Exemption::OneValueBucket,
-    Exemption::LastCopyDestroyed,
-    Exemption::RolledBack,
-];
+/// Below this availability at the end of a run, its summary says that the cluster was failing.
+const FINAL_AVAILABILITY_MIN: f64 = 0.9;
 
 /// Returns the verdict row, and a row for each unmet expectation that no failed check accounts for.
 pub fn verdict(report: &Report) -> Vec<String> {
@@ -109,10 +105,15 @@ impl Report {
         }
 
         if parts.is_empty() {
-            "no check found a violation".into()
-        } else {
-            parts.join(", ")
+            parts.push("no check found a violation".into());
         }
+        if let Some(availability @ ..FINAL_AVAILABILITY_MIN) = self.measurements.final_availability {
+            let failed = percent(1.0 - availability);
+            parts.push(format!(
+                "but {failed} of the requests FAILED in the last tenth of the run"
+            ));
+        }
+        parts.join(", ")
     }
 
     /// Describes what happened to acknowledged writes. Returns `None` if another part of the summary reports
@@ -162,15 +163,39 @@ impl Report {
             ),
         };
 
-        let has_exemption = EXEMPT_LOSSES
-            .iter()
-            .any(|exemption| self.judgement.exemptions.contains_key(exemption));
-        let limit = if has_exemption {
-            " outside the exemptions"
-        } else {
-            ""
-        };
-        is_checked.then(|| format!("{writes}, none lost{limit}"))
+        is_checked.then(|| format!("{writes}, {}", self.describe_allowed_losses()))
+    }
+
+    /// Says which writes have vanished within a documented limit, in a run without lost writes.
+    fn describe_allowed_losses(&self) -> String {
+        let measured = &self.measurements;
+        let mut parts = Vec::new();
+        if measured.displaced_writes > 0 {
+            parts.push(format!(
+                "{} displaced by a concurrent write",
+                measured.displaced_writes
+            ));
+        }
+        if measured.undone_writes > 0 {
+            parts.push(format!("{} undone by a restore", measured.undone_writes));
+        }
+        if self
+            .judgement
+            .exemptions
+            .contains_key(&Exemption::LastCopyDestroyed)
+        {
+            parts.push("some destroyed with their last copy".into());
+        }
+
+        parts.push(
+            if parts.is_empty() {
+                "none lost"
+            } else {
+                "no other lost"
+            }
+            .into(),
+        );
+        parts.join(", ")
     }
 
     fn describe_losses(&self) -> String {

@@ -1,8 +1,10 @@
 //! Records the clients' gets, and their load before and after the faults, for the service checkers.
 
+use std::cmp::Reverse;
+use std::ops::Range;
+
 use cartwheel_check::{Load, ServiceLog};
 
-use crate::scenario::ArrivalSpec;
 use crate::scenario::file::ScenarioFile;
 
 /// How long a cluster has to recover its load after a fault, in multiples of `request_timeout`. That is 15 s
@@ -14,8 +16,8 @@ pub(crate) struct ServiceRecord {
     pub log: ServiceLog,
     timeout_ns: u64,
     has_had_fault: bool,
-    /// The start and end of an upcoming load spike.
-    spike: Option<(u64, u64)>,
+    /// The periods of the standing faults that have not begun yet, the next one last.
+    upcoming_ns: Vec<Range<u64>>,
 }
 
 impl ServiceRecord {
@@ -25,11 +27,19 @@ impl ServiceRecord {
         load.until_ns = scenario.duration.ns();
         log.loads = Some([load; 2]);
 
+        // A fault that lasts throughout is part of both loads.
+        let periods = scenario
+            .standing_faults()
+            .into_iter()
+            .map(|fault| fault.period_ns);
+        let mut upcoming_ns = Vec::from_iter(periods.filter(|period| *period != (0..load.until_ns)));
+        upcoming_ns.sort_by_key(|period| Reverse(period.start));
+
         Self {
             log,
             timeout_ns: scenario.cluster.request_timeout.ns(),
             has_had_fault: false,
-            spike: spike(scenario),
+            upcoming_ns,
         }
     }
 
@@ -62,9 +72,8 @@ impl ServiceRecord {
 
     /// Counts an attempt towards the load of the period in which it began.
     pub fn count(&mut self, began_ns: u64, result: Result<(), ()>) {
-        // A load spike is recorded as a fault once an attempt has begun at or after its start.
-        if let Some((from_ns, until_ns)) = self.spike.take_if(|(from_ns, _)| *from_ns <= began_ns) {
-            self.on_fault(from_ns, until_ns);
+        while let Some(period) = self.upcoming_ns.pop_if(|period| period.start <= began_ns) {
+            self.on_fault(period.start, period.end);
         }
 
         let Some([before, after]) = &mut self.log.loads else {
@@ -87,18 +96,4 @@ impl ServiceRecord {
             .collect();
         log
     }
-}
-
-/// Returns the period in which the load exceeds its initial rate, if it later drops back. The cluster must
-/// recover from that as from a fault.
-fn spike(scenario: &ScenarioFile) -> Option<(u64, u64)> {
-    let ArrivalSpec::Open { rate } = scenario.workload.arrivals else {
-        return None;
-    };
-
-    let changes = scenario.workload.rate_changes.as_deref()?;
-    let first = changes.iter().find(|change| change.rate > rate)?;
-    let last = changes.iter().rposition(|change| change.rate > rate)?;
-    let back = changes.get(last + 1)?;
-    Some((first.at.ns(), back.at.ns() + back.over.ns()))
 }

@@ -24,8 +24,29 @@ pub struct VersionDrops {
     unjustified: BTreeMap<WriteId, VersionDrop>,
 }
 
+/// When a replacement was written, in real time, compared with the write that it has replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    Earlier,
+    Concurrent,
+    Later,
+}
+
+impl Order {
+    fn of(truth: &Truth, replacement: WriteId, replaced: WriteId) -> Self {
+        if truth.is_later(replacement, replaced) {
+            Self::Later
+        } else if truth.is_later(replaced, replacement) {
+            Self::Earlier
+        } else {
+            Self::Concurrent
+        }
+    }
+}
+
 #[derive(Debug)]
 struct VersionDrop {
+    order: Order,
     at_ns: u64,
     node: NodeIndex,
     dot: Dot,
@@ -75,7 +96,8 @@ impl VersionDrops {
             if replacement == id || truth.has_seen(replacement, id) {
                 self.justified.get_or_insert_with(id, || replacement);
             } else {
-                self.unjustified.entry(id).or_insert(VersionDrop {
+                self.unjustified.entry(id).or_insert_with(|| VersionDrop {
+                    order: Order::of(truth, replacement, id),
                     at_ns,
                     node,
                     dot: version.dot,
@@ -111,6 +133,11 @@ impl VersionDrops {
             .map(|(_, unjustified)| (unjustified.replacement, unjustified.at_ns))
     }
 
+    pub fn order_of_replacement(&self, lost: WriteId) -> Option<Order> {
+        self.find_unjustified(lost)
+            .map(|(_, unjustified)| unjustified.order)
+    }
+
     /// Returns the first unjustified drop of `lost`, with the write that was dropped. After a justified drop
     /// the write lives on in its replacement, so the search follows that.
     fn find_unjustified(&self, lost: WriteId) -> Option<(WriteId, &VersionDrop)> {
@@ -138,7 +165,10 @@ impl VersionDrop {
         let replacement_written_at = since_epoch(self.replacement_written_at);
         let at = seconds(self.at_ns);
 
-        if self.is_causal {
+        // The winner under last-write-wins takes the loser's dot into its history.
+        let has_lost_on_clock =
+            self.order == Order::Earlier && self.replacement_written_at >= self.written_at;
+        if self.is_causal && !has_lost_on_clock {
             format!(
                 "was dropped at {node} at {at}, as if {replacement} had replaced it: its dot {dot} \
                  is in the causal history of {replacement}, whose writer had never seen it"
@@ -149,8 +179,13 @@ impl VersionDrop {
             } else {
                 format!("{replacement_written_at} for {replacement}, {written_at} for {lost}")
             };
+            let relation = if self.order == Order::Earlier {
+                "which was acknowledged before it began"
+            } else {
+                "whose writer had never seen it"
+            };
             format!(
-                "was dropped at {node} at {at} in favour of {replacement}, whose writer had never seen it: \
+                "was dropped at {node} at {at} in favour of {replacement}, {relation}: \
                  last-write-wins keeps the later clock ({clocks})"
             )
         }

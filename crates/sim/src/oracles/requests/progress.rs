@@ -105,7 +105,7 @@ impl Attempts {
         } else {
             ""
         };
-        let remark = if scenario.has_faults() {
+        let remark = if scenario.has_faults() || !scenario.standing_faults().is_empty() {
             "; if the faults are meant to do that, set `expect.all_may_fail = true`"
         } else {
             ", although the run has no fault"

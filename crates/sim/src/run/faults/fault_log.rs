@@ -2,6 +2,7 @@
 //! those.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::report::timeline::FaultPeriod;
 use crate::report::{MissedFault, UnusedKind};
@@ -62,7 +63,7 @@ impl FaultLog {
         self.injected.push((origin, now_ns, fault.clone()));
     }
 
-    /// Returns the periods of slow disks, and of the injected faults that the report does not call missed.
+    /// Returns the periods of the standing faults, and of the injected faults that the report does not call missed.
     pub fn periods(&self, scenario: &ScenarioFile) -> Vec<FaultPeriod> {
         let period = |from_ns: u64, lasts_ns: u64, name| FaultPeriod {
             from_ns,
@@ -80,13 +81,9 @@ impl FaultLog {
                 periods.push(period(*at_ns, fault.lasts_ns().unwrap_or(0), fault_name(fault)));
             }
         }
-        for disk in scenario.disk.slow.iter().flatten() {
-            let lasts = disk.lasts.unwrap_or(scenario.duration);
-            periods.push(period(
-                disk.at.ns(),
-                lasts.ns(),
-                format!("n{} has a slow disk", disk.node),
-            ));
+        for fault in scenario.standing_faults() {
+            let Range { start, end } = fault.period_ns;
+            periods.push(period(start, end - start, fault.name));
         }
         periods.sort();
         periods

@@ -340,9 +340,11 @@ impl FaultTarget for Simulator<'_> {
     }
 
     fn on_pause(&mut self, node: NodeIndex) {
+        let until_ns = self.nodes[node].downtime.paused_until_ns;
         self.oracle
             .node_outages
-            .on_pause(self.queue.now(), node, self.nodes[node].downtime.paused_until_ns);
+            .on_pause(self.queue.now(), node, until_ns);
+        self.meter.on_stop(self.queue.now(), until_ns, node);
         self.calls.schedule_timeouts(&mut self.queue, node);
     }
 

@@ -247,7 +247,7 @@ impl Simulator<'_> {
     /// Reports that `node` has stopped, and breaks its connections.
     pub fn finish_stop(&mut self, node: NodeIndex) {
         self.inform(|oracle, snapshot| oracle.on_crash(snapshot, node));
-        self.meter.on_stop(self.queue.now(), node);
+        self.meter.on_stop(self.queue.now(), u64::MAX, node);
         self.record(|recorder, snapshot| recorder.record_stop(snapshot, node));
         for call in self.calls.received_by(node) {
             self.break_connection(call);

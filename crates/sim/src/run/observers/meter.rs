@@ -42,6 +42,7 @@ pub(crate) struct Meter {
     bytes: [u64; Traffic::ALL.len()],
     /// The replica requests that no client caused.
     background_requests: PendingRequests<Traffic>,
+    unanswered_reads: PendingRequests<()>,
     undetected: BTreeMap<NodeIndex, UndetectedStop>,
     detect_first_ns: Mean,
     detect_all_ns: Mean,
@@ -50,6 +51,8 @@ pub(crate) struct Meter {
     spread_ns: Mean,
     pub converged_ns: Option<u64>,
     pub false_suspicions: u64,
+    pub displaced_writes: u64,
+    pub undone_writes: u64,
     clock_entries: Mean,
     clock_entries_max: u64,
 }
@@ -57,6 +60,8 @@ pub(crate) struct Meter {
 /// The stop of a node that not every member suspects yet.
 struct UndetectedStop {
     since_ns: u64,
+    /// When a pause ends. A node that is down has its entry until it starts.
+    until_ns: u64,
     /// Whether any member suspects the node.
     is_noticed: bool,
 }
@@ -106,10 +111,15 @@ impl Meter {
         self.clock_entries_max = self.clock_entries_max.max(entries);
     }
 
-    pub fn on_stop(&mut self, now_ns: u64, node: NodeIndex) {
-        let stop = UndetectedStop {
-            since_ns: now_ns,
-            is_noticed: false,
+    /// Notes that `node` is down or paused. If it was already, its outage only gets longer.
+    pub fn on_stop(&mut self, now_ns: u64, until_ns: u64, node: NodeIndex) {
+        let stop = match self.undetected.remove(&node) {
+            Some(stop) if stop.until_ns >= now_ns => UndetectedStop { until_ns, ..stop },
+            _ => UndetectedStop {
+                since_ns: now_ns,
+                until_ns,
+                is_noticed: false,
+            },
         };
         self.undetected.insert(node, stop);
     }
@@ -121,7 +131,11 @@ impl Meter {
     /// Measures how long the first member and the last one take to suspect a stopped node.
     pub fn on_suspicion(&mut self, now_ns: u64, suspect: NodeId, nodes: &Nodes) {
         let node = NodeIndex::from_id(suspect);
-        let Some(stop) = self.undetected.get_mut(&node) else {
+        let Some(stop) = self
+            .undetected
+            .get_mut(&node)
+            .filter(|stop| stop.until_ns >= now_ns)
+        else {
             return;
         };
 
@@ -132,6 +146,7 @@ impl Meter {
 
         let mut members = nodes
             .iter()
+            .filter(|process| process.downtime.paused_until_ns <= now_ns)
             .filter_map(Process::status)
             .filter(|status| status.serves());
         if members.all(|status| status.suspected().contains(&suspect)) {
@@ -266,6 +281,24 @@ impl Meter {
         self.count(counter);
     }
 
+    /// Counts the replica reads and replies that have a counter.
+    pub fn on_sent(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), message: &ReplicaMessage) {
+        match *message {
+            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. } => {
+                if self.unanswered_reads.get((from, to), op).is_some() {
+                    self.count(Counter::ReadsResent);
+                }
+                self.unanswered_reads.add(now_ns, (from, to), op, ());
+            }
+            ReplicaMessage::ReadReply { op, .. } => _ = self.unanswered_reads.remove((to, from), op),
+            ReplicaMessage::DigestReply { op, .. } => {
+                self.unanswered_reads.remove((to, from), op);
+                self.count(Counter::DigestReplies);
+            }
+            _ => {}
+        }
+    }
+
     /// Classifies a `message` that `from` has just sent.
     #[inline(always)]
     pub fn traffic_of(
@@ -356,6 +389,8 @@ impl Meter {
             ring_change_us: self.ring_change_ns.us(),
             parts_of_faults: self.parts_of_faults.clone(),
             false_suspicions: Some(self.false_suspicions),
+            displaced_writes: self.displaced_writes,
+            undone_writes: self.undone_writes,
             clock_entries_mean: (entries.count > 0).then(|| entries.sum as f64 / entries.count as f64),
             clock_entries_max: self.clock_entries_max,
             ..clients.measurements()

@@ -1,6 +1,9 @@
 //! Contract tests: the real store and the simulated disk must return the same completions for the same
 //! requests.
 
+#[cfg(target_os = "linux")]
+mod costs;
+
 use std::sync::{Arc, mpsc};
 
 use cartwheel_core::anti_entropy::{Leaf, TreeNode};

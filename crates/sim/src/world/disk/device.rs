@@ -70,18 +70,23 @@ pub(crate) fn latency_of<'a>(spec: &'a DiskSpec, op: &StorageOp) -> &'a Latency 
     }
 }
 
-/// What a request costs a device.
-#[derive(Clone, Copy, Debug)]
+/// What a request costs a device. `contract/costs.rs` compares it with the reads of the real store.
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Work {
-    accesses: usize,
-    records_scanned: usize,
+    pub(super) accesses: usize,
+    pub(super) records_scanned: usize,
     value_bytes: u64,
 }
 
 impl Work {
     pub fn of(disk: &Disk, op: &StorageOp) -> Self {
         match op {
+            // This holds even for a key without a record, which the real store usually rules out in memory. A
+            // workload of gets thus loads the disks without preloading its keys.
             StorageOp::Read { key } => Self::transfer(disk.read(key).value_bytes()),
+            StorageOp::Names { keys } => {
+                Self::accesses(keys.iter().filter(|key| disk.record(key).is_some()).count())
+            }
             StorageOp::Apply {
                 update: Update::Merge { siblings, .. },
                 ..
@@ -105,15 +110,13 @@ impl Work {
                 stamped_by,
                 limit,
             } => Self::scan(&disk.scan_expired(*now, *stamped_by, *limit).records),
-            StorageOp::MatchIndex(_) => Self::accesses(0),
             StorageOp::Scan { scan } => Self::accesses(1).scanning(disk.scan(scan, indexer).entries.len()),
-            StorageOp::Names { keys } => Self::accesses(keys.len()),
-            StorageOp::Occupied => Self::accesses(disk.occupied().len()),
             StorageOp::SaveCluster { .. } => Self::accesses(1),
-            // Merkle trees are in memory, so reading them does not touch the disk.
-            StorageOp::TreeHashes { .. } => Self::accesses(0).scanning(1),
+            // Merkle trees are in memory, and their roots say which partitions have records.
+            StorageOp::TreeHashes { .. } | StorageOp::Occupied | StorageOp::MatchIndex(_) => Self::default(),
             StorageOp::LeafKeys { partition, leaves } => {
-                Self::accesses(leaves.len()).scanning(disk.leaf_keys(*partition, leaves).len())
+                Self::accesses(disk.seeks_for_leaves(*partition, leaves))
+                    .scanning(disk.leaf_keys(*partition, leaves).len())
             }
         }
     }
@@ -128,8 +131,7 @@ impl Work {
     fn accesses(accesses: usize) -> Self {
         Self {
             accesses,
-            records_scanned: 0,
-            value_bytes: 0,
+            ..Self::default()
         }
     }
 
@@ -141,6 +143,12 @@ impl Work {
     }
 
     fn scan(found: &[(Key, Siblings)]) -> Self {
+        // Nodes poll for hints, tombstones and expired values. The key ranges of the tables, or a cached block,
+        // show that there are none.
+        if found.is_empty() {
+            return Self::default();
+        }
+
         let bytes = found.iter().map(|(_, state)| state.value_bytes()).sum();
         Self::transfer(bytes).scanning(found.len())
     }

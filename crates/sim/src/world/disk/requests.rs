@@ -276,6 +276,23 @@ impl Disk {
         leaves.iter().flat_map(of_leaf).collect()
     }
 
+    /// Returns how often a scan of `leaves` must seek. It continues from one leaf to the next if no other record lies
+    /// between them.
+    pub fn seeks_for_leaves(&self, partition: Partition, leaves: &[Leaf]) -> usize {
+        let tokens = Vec::from_iter(leaves.iter().map(|leaf| leaf.tokens(partition, self.partitions)));
+        let jumps = tokens.array_windows().filter(|[(_, end), (start, _)]| {
+            let mut following = self
+                .records
+                .range(Key::before(*end)..)
+                .map(|(key, _)| key.token());
+            end >= start
+                || following
+                    .find(|token| token > end)
+                    .is_some_and(|next| next < *start)
+        });
+        usize::from(!leaves.is_empty()) + jumps.count()
+    }
+
     /// Returns a page of a partition's records, skipping those with hints.
     pub fn scan_partition(&self, partition: Partition, after: Option<&Key>, limit: u32) -> Page {
         // The partition is in the top bits of a token.
