@@ -10,7 +10,8 @@ port=${PORT:-27100}
 
 # Without `rustup target add`, the standard library is compiled from conda-forge's sources.
 if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
-  [ -d "$build/rust" ] || micromamba create -y -q -p "$build/rust" -c conda-forge rust=1.95.0 rust-src=1.95.0
+  version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+  [ -d "$build/rust" ] || micromamba create -y -q -p "$build/rust" -c conda-forge "rust>=$version" "rust-src>=$version"
   export PATH=$build/rust/bin:$PATH RUSTC_BOOTSTRAP=1 CARGO_UNSTABLE_BUILD_STD=std
 fi
 CARGO_INCREMENTAL=0 CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \

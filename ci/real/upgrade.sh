@@ -14,7 +14,8 @@ build_release() {
   if [ ! -x "$sources/target/optimized/cartwheel" ]; then
     mkdir -p "$sources"
     git archive "$1" | tar -x -C "$sources"
-    cargo build --profile optimized --locked --manifest-path "$sources/Cargo.toml" --target-dir "$sources/target"
+    # A newer compiler has lints that the release denies.
+    RUSTFLAGS=--cap-lints=allow cargo build --profile optimized --locked --manifest-path "$sources/Cargo.toml" --target-dir "$sources/target"
   fi
   echo "$sources/target/optimized/cartwheel"
 }
