@@ -82,7 +82,10 @@ pub async fn run(client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
             name: key.clone(),
             names: args.names.clone(),
         };
-        targets.push(key.find_for_write(client).await?);
+        targets.push(match key.find_stored(client).await? {
+            Some(stored) => stored,
+            None => key.find_for_write(client).await?,
+        });
     }
 
     for target in &targets {
@@ -246,7 +249,7 @@ fn text(erasure: &Erasure, keys: &[(&Target, Remainder)]) -> String {
     )];
     for (key, remainder) in keys {
         lines.push(match remainder {
-            Remainder::Nothing => format!("{key}: no store has a value or the name"),
+            Remainder::Nothing => format!("{key}: not found, so no store has a value or the name; if you expected one, check the spelling"),
             Remainder::Name => format!("{key}: no store has a value; its tombstone keeps the name"),
             Remainder::Counts => format!(
                 "NOT ERASED: the tombstone of {key} keeps its name, and the names and totals of its counters or \

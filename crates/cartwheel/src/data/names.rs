@@ -27,7 +27,8 @@ pub struct NameArgs {
     /// Bucket type, if not the default type.
     #[arg(long = "type", short = 't', value_name = "TYPE", value_parser = name())]
     pub bucket_type: Option<UserBytes>,
-    /// How to interpret names. By default a name is literal, unless only its printed interpretation exists.
+    /// How to interpret names. By default, `sets/carts` means the bucket `carts` of the type `sets` if that exists and
+    /// no bucket has the literal name, and likewise for escapes.
     #[arg(long = "names", value_name = "HOW")]
     pub reading: Option<Reading>,
 }

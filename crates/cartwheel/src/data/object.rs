@@ -117,13 +117,32 @@ impl KeyArgs {
     pub async fn find_for_write(&self, client: &Client) -> Result<Target> {
         let found = self.find(client).await?;
         if self.names.reading.is_none() && found != self.literal() {
-            let key = &found.name;
-            let bucket = found.bucket.in_words();
+            let key = found.in_words();
             warn(&format!(
-                "the names are read as printed: {key} in {bucket}; use --names to override"
+                "the names are read as printed: {key}; use --names to override"
             ));
         }
         Ok(found)
+    }
+
+    /// Returns the one key that these names can mean and that has a value or a tombstone, if there is one.
+    pub async fn find_stored(&self, client: &Client) -> Result<Option<Target>> {
+        let mut stored = Vec::new();
+        for bucket in self.names.buckets(&self.bucket) {
+            for name in self.names.meanings(&self.name) {
+                let bucket = bucket.clone();
+                let key = Target { bucket, name };
+                if key.presence(client).await? == Presence::Present {
+                    stored.push(key);
+                }
+            }
+        }
+
+        if let [literal, .., printed] = &stored[..] {
+            let [literal, printed] = [literal, printed].map(Target::in_words);
+            bail!("both {literal} and {printed} exist; choose with --names literal or --names printed");
+        }
+        Ok(stored.pop())
     }
 
     /// Fails if a put would create a bucket whose name starts with a type. That is rarely intended, and it
@@ -162,6 +181,10 @@ impl std::fmt::Display for Target {
 impl Target {
     pub fn is_typed(&self) -> bool {
         self.bucket.is_typed()
+    }
+
+    fn in_words(&self) -> String {
+        format!("{} in {}", self.name, self.bucket.in_words())
     }
 
     pub fn bucket_path(&self) -> String {

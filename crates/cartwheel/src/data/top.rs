@@ -14,7 +14,7 @@ use indicatif::HumanBytes;
 
 use super::names::bucket_name;
 use crate::common::client::Client;
-use crate::common::output::{counted, print_json_or, spinner};
+use crate::common::output::{counted, print_json_or, quoted, spinner};
 use crate::common::table::Table;
 
 /// The exit status if a member is not included.
@@ -163,9 +163,11 @@ fn extent_of_traffic(traffic: &Traffic) -> String {
 
 /// Formats a name as the other commands take it, unless it is too long for a table.
 fn printed(name: &Name) -> String {
-    let bucket = bucket_name(&name.bucket_type, &name.bucket);
+    // A space separates the bucket from the key.
+    let word = |name: String| if name.contains(' ') { quoted(&name) } else { name };
+    let bucket = word(bucket_name(&name.bucket_type, &name.bucket));
     let whole = match &name.key {
-        Some(key) => format!("{bucket} {key}"),
+        Some(key) => format!("{bucket} {}", word(key.to_string())),
         None => bucket,
     };
     match whole.char_indices().nth(NAME_CHARS_MAX) {

@@ -143,6 +143,11 @@ fn names_and_counts_are_erased_once_their_tombstones_are_reaped() {
 
     let erase_map = ["erase", "--type", "maps", "people", "alice"];
     assert_eq!(run_json(node, &erase_map, 3)["keys"][0]["remains"], "counts");
+    // The bucket has no key left, but its printed name still finds the tombstone.
+    assert_eq!(
+        run_json(node, &["erase", "maps/people", "alice"], 3)["keys"][0]["type"],
+        "maps"
+    );
     counter.assert_in(&node.data());
     run(node, &["delete", "people", &name.0], 0);
 

@@ -245,6 +245,19 @@ fn one_command_revokes_a_certificate_on_all_nodes() {
         "revoked itself",
     );
 
+    // Undoing a later revocation leaves the earlier one.
+    shop.run("cert client bob --ca ca -o newest");
+    let undo = "admin security unrevoke-certificate --older-than newest/bob.pem";
+    shop.refuses(undo, "No revocation matched");
+    shop.run("admin security revoke-certificate --older-than newest/bob.pem");
+    shop.run(undo);
+    assert_eq!(shop.members[0].ping(&bob, None), None);
+
+    let read = |path: &str| fs::read(shop.dir.path().join(path)).expect("a file");
+    let both = [read("new/bob.pem"), read("newest/bob.pem")].concat();
+    fs::write(shop.dir.path().join("both.pem"), both).expect("written");
+    shop.refuses("admin security revoke-certificate both.pem", "several users");
+
     let n3 = &shop.members[2].node;
     let revoke_n3 = format!(
         "admin security revoke-certificate {}",
@@ -256,6 +269,10 @@ fn one_command_revokes_a_certificate_on_all_nodes() {
         .node
         .wait_until_logged("closed a connection to a peer");
     n3.wait_until_logged("refused by the other side: the certificate of \"n3\" is revoked");
+    wait_until("a change warns of n3", || {
+        shop.run("admin security revoke-certificate new/bob.pem")
+            .contains("n3 does not answer")
+    });
 }
 
 #[test]

@@ -285,9 +285,11 @@ impl Summary {
             let merged = replacing.merged;
             let keys = counted(replaced + merged + undeleted, "key");
             if replacing.keep_both {
-                return format!("{verb} back {keys}: {merged} merged with newer values, {undeleted} deleted");
+                return format!(
+                    "{verb} back {keys}: {merged} merged with newer values, {undeleted} that had been deleted"
+                );
             }
-            return format!("{verb} back {keys}: {replaced} overwritten, {undeleted} deleted");
+            return format!("{verb} back {keys}: {replaced} overwritten, {undeleted} that had been deleted");
         }
 
         let verb = if replacing.dry_run {

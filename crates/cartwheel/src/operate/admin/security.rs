@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use cartwheel_node::{Role, SecurityChange, SecurityReport, SecurityRequest};
+use cartwheel_node::{ClusterReport, Role, SecurityChange, SecurityReport, SecurityRequest};
 
 use self::tables::{grants, group_table, revocation_table, source_table, user_table, with_name};
 use super::{add_user, arguments};
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input};
+use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input, warn};
 
 const ROUTE: &str = "/cartwheel/security";
 
@@ -39,7 +39,25 @@ impl Force {
             request,
             force: self.force,
         };
-        client.try_post(ROUTE, &change).await
+        // Afterwards, this login may no longer work.
+        let cluster = client.cluster().await;
+        let result = client.try_post(ROUTE, &change).await?;
+        if let (Ok(()), Ok(cluster)) = (&result, cluster) {
+            warn_of_absent_members(&cluster);
+        }
+        Ok(result)
+    }
+}
+
+fn warn_of_absent_members(cluster: &ClusterReport) {
+    for member in &cluster.members {
+        if member.status.is_active() && !member.seen.is_alive() {
+            warn(&format!(
+                "{} does not answer. Until it reaches a member that has this change, it admits the same users and \
+                 certificates as before",
+                member.name
+            ));
+        }
     }
 }
 

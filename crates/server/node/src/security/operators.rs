@@ -225,7 +225,6 @@ pub(crate) fn changes(metadata: &Metadata, request: &SecurityRequest) -> Result<
         SecurityRequest::Grant(grant) => draft.grant(&grant)?,
         SecurityRequest::Revoke(grant) => draft.revoke(&grant)?,
         SecurityRequest::RevokeCertificate { revocation } => {
-            // This would move an earlier revocation of the name back in time.
             if let Revocation::OlderThan(kept) = &revocation
                 && Revocation::applies_to(kept, metadata)
             {

@@ -76,6 +76,8 @@ pub enum TlsFileError {
     RejectedByPeers { node: String, error: rustls::Error },
     #[error("is the certificate of an authority; to withdraw that, remove it from the nodes' CA files")]
     IsAuthority,
+    #[error("has the certificates of several users or nodes; put each into a file of its own")]
+    SeveralHolders,
     #[error("contains binary data; convert a revocation list to PEM with `openssl crl -inform DER -in FILE`")]
     BinaryList,
     #[error(

@@ -11,6 +11,8 @@ use super::files::{TlsFileError, chain};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
+const OLDER_THAN: &str = "revoked-older";
+
 /// What the cluster needs to recognize a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateId {
@@ -23,7 +25,7 @@ pub struct CertificateId {
 }
 
 impl CertificateId {
-    /// Reads the first certificate in a PEM file, which must belong to a user or a node.
+    /// Reads the certificate of a user or a node from a PEM file, in which its authorities may follow it.
     pub fn read(path: &Path) -> Result<Self, FileError<TlsFileError>> {
         let file = FileContent::read(path)?;
         let chain = chain(&file)?;
@@ -31,6 +33,12 @@ impl CertificateId {
             .map_err(|error| file.invalid(TlsFileError::Malformed(error)))?;
         if parsed.is_ca() {
             return Err(file.invalid(TlsFileError::IsAuthority));
+        }
+
+        let is_authority =
+            |der: &[u8]| x509_parser::parse_x509_certificate(der).is_ok_and(|(_, parsed)| parsed.is_ca());
+        if !chain[1..].iter().all(|issuer| is_authority(issuer)) {
+            return Err(file.invalid(TlsFileError::SeveralHolders));
         }
 
         let proof = Proof::of(Some(&chain));
@@ -66,7 +74,7 @@ impl Revocation {
     pub(crate) fn entry_name(&self) -> Vec<u8> {
         let name = match self {
             Self::Key(revoked) => json!(["revoked-key", revoked.key]),
-            Self::OlderThan(kept) => json!(["revoked-older", kept.name]),
+            Self::OlderThan(kept) => json!([OLDER_THAN, kept.name, kept.key]),
         };
         name.to_string().into_bytes()
     }
@@ -86,9 +94,15 @@ impl Revocation {
 
     /// Returns whether any revocation in `metadata` covers `certificate`.
     pub(crate) fn applies_to(certificate: &CertificateId, metadata: &Metadata) -> bool {
-        [Self::Key, Self::OlderThan]
-            .into_iter()
-            .filter_map(|kind| kind(certificate.clone()).stored_in(metadata))
-            .any(|stored| stored.covers(certificate))
+        // The entries of one name are adjacent, and begin with the unfinished list.
+        let mut prefix = json!([OLDER_THAN, certificate.name]).to_string().into_bytes();
+        prefix.pop();
+        let of_name = metadata
+            .range(prefix.clone()..)
+            .take_while(|(name, _)| name.starts_with(&prefix));
+        let older = of_name.filter_map(|(_, entry)| serde_json::from_slice(&entry.value.as_ref()?.0).ok());
+        older
+            .chain(Self::Key(certificate.clone()).stored_in(metadata))
+            .any(|stored: Self| stored.covers(certificate))
     }
 }
