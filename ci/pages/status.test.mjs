@@ -103,7 +103,7 @@ test("the used share of a disk is that of df", async () => {
 test("a missing backup and a needed restart read as in cluster status", async () => {
   const file = `${work}/cartwheel-dev/n1/node.toml`;
   const settings = readFileSync(file, "utf8");
-  writeFileSync(file, `header_bytes_max = 100000\n${settings}`);
+  writeFileSync(file, settings.replace(/^header_bytes_max = .*/m, "header_bytes_max = 100000"));
   clusterCommand("reload");
   for (const line of ["n1 needs a restart for header_bytes_max", "last backup: none"]) {
     assert.ok(clusterCommand("status").includes(line));
@@ -179,12 +179,16 @@ test("refused writes are counted, although all members answer", async () => {
 test("a ring change says which member it waits for", async () => {
   n3.kill("SIGKILL");
   await waitFor(page, "#members", "down");
-  clusterCommand("set", "n1", "--weight", "3");
+  cartwheel("dev", "add");
+  const n5 = restart("n5");
+  await waitFor(page, "#findings", "n5 is waiting to join");
+  clusterCommand("join", "n5");
   assert.match(clusterCommand("commit", "--force"), /committed/);
   const reason = "n3 does not answer: start it";
   assert.ok(clusterCommand("transfers").includes(reason));
   await waitForFinding(`the ring change is stuck: ${reason}`);
   await checkLayouts("stuck");
+  n5.kill("SIGKILL");
 });
 
 test("a node without a quorum says what to do", async () => {
