@@ -88,20 +88,20 @@ fuzz seeds="0..1000":
 
 # Run every ordinary event in every layout, or only the drills with `name` in theirs (docs/design/drills.md).
 [group("simulate")]
-drills seeds="0..20" name="":
-    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} {{optimized}} --test drills -- --ignored no_wrong_answer
+drills seeds="0..20" name="" settings="":
+    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SETTINGS={{quote(settings)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} {{optimized}} --test drills -- --ignored no_wrong_answer
 
 # Run the drills that these seeds draw, and count the failures of each kind (docs/design/drills.md).
 [group("simulate")]
-drawn-drills seeds="0..100" words="":
-    TEST_TIME_LIMIT=4h CARTWHEEL_DRILLS={{quote(words)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} {{optimized}} --test drills -- --ignored drawn::campaign
+drawn-drills seeds="0..100" words="" settings="":
+    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SETTINGS={{quote(settings)}} CARTWHEEL_DRILLS={{quote(words)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} {{optimized}} --test drills -- --ignored drawn::campaign
 
 # Plant real bugs of similar systems, and check that the simulator finds them.
 [group("simulate")]
 museum:
     cargo run --release -- museum
 
-# Run the shipped node under madsim: `just madsim --seeds 0..1000`, `--trace`, `--sabotage NAME` (docs/lab/madsim.md).
+# Run the shipped node under madsim: `just madsim --seeds 0..1000`, `--trace`, `--sabotage NAME` (docs/contribute/madsim.md).
 [group("simulate")]
 madsim *options:
     cd madsim && cargo run --locked -- {{options}}

@@ -51,7 +51,7 @@ pub use explain::{cause, page, text};
 pub use report::Report;
 pub use report::operations::{OperationRow, Staleness};
 pub use report::timeline::TimelineEntry;
-pub use run::{NodeStep, Observers, StepCause, application, replay};
+pub use run::{NodeStep, Observers, StepCause, Totals, application, replay};
 pub use scenario::{Invariant, ScenarioError, ScenarioFile, latency};
 pub use search::{fuzz, museum, saved_runs, shrink, swarm, triage};
 pub use util::{parallel, words};

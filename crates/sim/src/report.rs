@@ -36,7 +36,7 @@ pub use self::pairs::FeaturePairs;
 pub use self::requests::{Failures, Quantiles, Requests};
 pub use self::verdict::Verdict;
 
-pub use self::experiment::{Statistic, experiment_figures};
+pub use self::experiment::{SettingsCoverage, Statistic, experiment_figures};
 pub use self::states::{ReachedStates, Situation, State};
 pub use self::timeline::FaultPeriod;
 pub use self::unmeasured::why_unmeasured;

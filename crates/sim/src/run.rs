@@ -36,7 +36,7 @@ use self::ledger::Ledger;
 use self::observers::Audience;
 use self::observers::meter::Meter;
 use self::observers::recorder::Recorder;
-pub use self::observers::{NodeStep, Observers, StepCause};
+pub use self::observers::{NodeStep, Observers, StepCause, Totals};
 use self::operator::Operator;
 use self::verdict::Evidence;
 use crate::oracles::Oracle;
@@ -76,6 +76,7 @@ impl ScenarioFile {
             let experiment = self.begin_experiment();
             let mut report = leader::simulate(self, seed, observers);
             report.measurements.experiment = figures_of(&experiment);
+            report.measurements.unread_settings = experiment.unread_settings();
             return report;
         }
 
@@ -240,6 +241,9 @@ impl<'a> Simulator<'a> {
                 break;
             }
 
+            if at_ns >= self.audience.totals_due_ns {
+                self.emit_totals(at_ns);
+            }
             self.queue.advance_to(at_ns);
             if self.queue.events().is_multiple_of(PROGRESS_INTERVAL_EVENTS) {
                 self.audience.note_progress(at_ns);
@@ -259,6 +263,7 @@ impl<'a> Simulator<'a> {
             }
             self.execute(event);
         }
+        self.emit_totals(u64::MAX);
     }
 
     /// Returns whether the run stops before an event at `at_ns`, if the cluster must converge by `end_ns`.

@@ -15,11 +15,11 @@ use std::sync::{Arc, Mutex};
 
 use self::findings::{Failure, Findings};
 use self::plan::Plan;
-use crate::{check_exemptions, on_every_core, parse_seeds, print, simulate};
+use crate::{check_exemptions, fork, on_every_core, parse_seeds, print, simulate};
 
 fn run(plan: &Plan) -> Findings {
     let findings = Arc::default();
-    let result = simulate(&application::new(plan, &findings), &plan.scenario(), plan.seed);
+    let result = simulate(&application::new(plan, &findings), plan.scenario(), plan.seed);
     let mut findings: Findings = std::mem::take(&mut findings.lock().unwrap());
 
     match result {
@@ -46,6 +46,10 @@ fn run(plan: &Plan) -> Findings {
 #[test]
 #[ignore = "second tier: slow"]
 fn campaign() {
+    fork::with_settings(run_campaign);
+}
+
+fn run_campaign() {
     let seeds = parse_seeds(&std::env::var("CARTWHEEL_DRILL_SEEDS").unwrap_or_else(|_| "0..20".into()));
     let filter = std::env::var("CARTWHEEL_DRILLS").unwrap_or_default();
     let seeds: Vec<u64> = seeds.filter(|&seed| Plan::draw(seed).matches(&filter)).collect();
@@ -61,8 +65,9 @@ fn campaign() {
                 std::panic::catch_unwind(|| run(&plan)).unwrap_or_else(|panic| Findings::of_panic(&*panic));
             if !findings.failures.is_empty() {
                 print(&format!(
-                    "FAILED just drawn-drills {seed}..{}\n{plan}\n{findings}",
-                    seed + 1
+                    "FAILED just drawn-drills {seed}..{}{}\n{plan}\n{findings}",
+                    seed + 1,
+                    fork::arguments("")
                 ));
             }
 

@@ -2,6 +2,7 @@
 
 mod costs;
 mod drawn;
+mod fork;
 mod plan;
 
 use std::cell::{Cell, RefCell};
@@ -98,7 +99,7 @@ impl Drill {
     fn run(&self) -> Result<(), String> {
         let scenario = ScenarioFile::parse_for_application(&self.name, &self.scenario).unwrap();
         let is_verified = Arc::default();
-        let report = simulate(&application(Arc::clone(&is_verified)), &scenario, self.own_seed)?;
+        let report = simulate(&application(Arc::clone(&is_verified)), scenario, self.own_seed)?;
         let json = serde_json::to_value(&report).unwrap();
         if json["counters"][self.counter].as_u64() < Some(1) {
             return Err("the event did not happen".into());
@@ -110,14 +111,15 @@ impl Drill {
     }
 }
 
-fn simulate<S: 'static>(app: &App<S>, scenario: &ScenarioFile, seed: u64) -> Result<Report, String> {
+fn simulate<S: 'static>(app: &App<S>, scenario: ScenarioFile, seed: u64) -> Result<Report, String> {
     let mut trace = std::env::var_os("CARTWHEEL_TRACE").map(|path| {
         let mut file = std::io::BufWriter::new(std::fs::File::create(path).unwrap());
         let mut writer = TraceWriter::new(Format::JsonLines);
         move |part: Recording| writer.write(&part, &mut file).unwrap()
     });
     let on_recording = trace.as_mut().map(|trace| trace as _);
-    run_once(app, scenario, seed, on_recording)
+    let scenario = fork::apply(scenario);
+    run_once(app, &scenario, seed, on_recording).inspect(|report| fork::note(&scenario, report))
 }
 
 fn check_exemptions(report: &Report, planned: &[&str]) -> Result<(), String> {
@@ -150,7 +152,9 @@ fn parse_seeds(seeds: &str) -> Range<u64> {
     let (first, end) = seeds
         .split_once("..")
         .expect("the seeds are a range, such as 0..20");
-    first.parse().unwrap()..end.parse().unwrap()
+    let range = first.parse().unwrap()..end.parse().unwrap();
+    assert!(!Range::is_empty(&range), "{seeds} has no seed");
+    range
 }
 
 fn run_all(drills: Vec<Drill>) {
@@ -166,8 +170,9 @@ fn run_all(drills: Vec<Drill>) {
                 } = drill;
                 let fault = scenario.lines().last().unwrap();
                 print(&format!(
-                    "FAILED just drills {seed}..{} {name}\n{fault}\n{problem}\n",
-                    seed + 1
+                    "FAILED just drills {seed}..{}{}\n{fault}\n{problem}\n",
+                    seed + 1,
+                    fork::arguments(&name)
                 ));
                 *failed.lock().unwrap() += 1;
             }
@@ -176,9 +181,11 @@ fn run_all(drills: Vec<Drill>) {
             }
         }
     };
-    on_every_core(work);
-    let failed = failed.into_inner().unwrap();
-    assert!(failed == 0, "{failed} of {count} drills failed");
+    fork::with_settings(|| {
+        on_every_core(work);
+        let failed = *failed.lock().unwrap();
+        assert!(failed == 0, "{failed} of {count} drills failed");
+    });
 }
 
 #[test]

@@ -2,14 +2,18 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
+use std::path::Path;
 
 use anyhow::{Result, bail};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::fuzz::{Shard, parse_seeds, parse_shard};
+use cartwheel_sim::scenario::Fork;
 use cartwheel_sim::{ScenarioFile, swarm};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
-#[derive(clap::Args)]
+use super::settings::Settings;
+
+#[derive(clap::Args, Clone, Copy)]
 #[group(id = "swarm", multiple = false)]
 pub struct SwarmArgs {
     /// Make the swarm's clients use data types: a counter, a set and a map in turn.
@@ -21,7 +25,7 @@ pub struct SwarmArgs {
 }
 
 impl SwarmArgs {
-    pub fn scenario(&self, seed: u64) -> ScenarioFile {
+    fn scenario(self, seed: u64) -> ScenarioFile {
         if self.data_types {
             swarm::data_types(seed)
         } else if self.large_data_types {
@@ -31,7 +35,7 @@ impl SwarmArgs {
         }
     }
 
-    pub fn name(&self) -> &'static str {
+    fn name(self) -> &'static str {
         if self.data_types {
             "the swarm of data types"
         } else if self.large_data_types {
@@ -42,13 +46,75 @@ impl SwarmArgs {
     }
 
     /// Returns the `cartwheel sim` arguments that select the swarm.
-    pub fn subcommand(&self) -> &'static str {
+    fn subcommand(self) -> &'static str {
         if self.data_types {
             "swarm --data-types"
         } else if self.large_data_types {
             "swarm --large-data-types"
         } else {
             "swarm"
+        }
+    }
+}
+
+/// Where the scenario of each seed comes from.
+pub enum Source<'a> {
+    File {
+        path: &'a Path,
+        scenario: Box<ScenarioFile>,
+        settings: &'a Settings,
+    },
+    Swarm {
+        swarm: SwarmArgs,
+        fork: Fork,
+        settings: &'a Settings,
+    },
+}
+
+impl<'a> Source<'a> {
+    /// Loads the file at `path`, or else selects the swarm.
+    pub fn load(path: Option<&'a Path>, swarm: SwarmArgs, settings: &'a Settings) -> Result<Self> {
+        Ok(match path {
+            Some(path) => Self::File {
+                path,
+                scenario: Box::new(settings.load(path)?),
+                settings,
+            },
+            None => Self::Swarm {
+                swarm,
+                fork: settings.fork()?,
+                settings,
+            },
+        })
+    }
+
+    /// Returns the scenario, if all seeds have the same.
+    pub fn file(&self) -> Option<&ScenarioFile> {
+        match self {
+            Self::File { scenario, .. } => Some(scenario),
+            Self::Swarm { .. } => None,
+        }
+    }
+
+    pub fn scenario(&self, seed: u64) -> ScenarioFile {
+        match self {
+            Self::File { scenario, .. } => (**scenario).clone(),
+            Self::Swarm { swarm, fork, .. } => fork.apply(swarm.scenario(seed)),
+        }
+    }
+
+    pub fn name(&self) -> String {
+        match self {
+            Self::File { path, settings, .. } => format!("{}{}", path.display(), settings.options()),
+            Self::Swarm { swarm, settings, .. } => format!("{}{}", swarm.name(), settings.options()),
+        }
+    }
+
+    /// Returns the `cartwheel sim` arguments that select the scenario.
+    pub fn subcommand(&self) -> String {
+        match self {
+            Self::File { path, settings, .. } => format!("run {}", settings.with_path(path)),
+            Self::Swarm { swarm, settings, .. } => format!("{}{}", swarm.subcommand(), settings.options()),
         }
     }
 }

@@ -19,7 +19,7 @@ use cartwheel_sim::text::row;
 
 use self::findings::{Findings, StopReason};
 use self::triage::Triage;
-use super::arguments::{Seeds, SwarmArgs, campaign_seeds, flaw_option, flaws, refuse_leader, shard};
+use super::arguments::{Seeds, Source, SwarmArgs, campaign_seeds, flaw_option, flaws, refuse_leader, shard};
 use super::settings::{ScenarioPath, Settings};
 use super::watch;
 use super::watch::Watch;
@@ -38,8 +38,8 @@ const SEEDS_ENDLESS: u64 = 1 << 40;
     mut_group("any_scenario", |group| group.conflicts_with("swarm")),
     after_help = "Without a scenario, each seed generates its own cluster, network, workload and faults \
                   (the swarm).\n\n\
-                  Exit status: 0 if all seeds behave as expected, 1 if a seed fails or nothing was \
-                  checked, 2 on bad input. On SIGINT or SIGTERM, the command writes its findings so far \
+                  Exit status: 0 if all seeds behave as expected, 1 if a seed fails, nothing was \
+                  checked, or no run read a setting of [experiment], 2 on bad input. On SIGINT or SIGTERM, the command writes its findings so far \
                   and then terminates with that signal."
 )]
 pub struct Args {
@@ -56,7 +56,7 @@ pub struct Args {
     /// Only run every Nth seed, starting with the Ith, to split the work across N machines.
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<Shard>,
-    /// Do not start new seeds after this much time, such as 10m.
+    /// Do not start new seeds after this much time, such as 10m. The first seed always runs.
     #[arg(long, value_parser = humantime::parse_duration)]
     budget: Option<Duration>,
     /// Number of threads; does not affect the findings. Defaults to the number of cores, or to one copy of
@@ -86,6 +86,9 @@ pub struct Args {
     /// Write a JUnit report with one test case per failing seed and one for the whole campaign.
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
+    /// Write the first failing run, after shrinking, as an HTML page that opens at its cause.
+    #[arg(long, value_name = "FILE.html")]
+    report: Option<PathBuf>,
     /// Print failures as GitHub Actions annotations; on by default if GITHUB_ACTIONS is set.
     ///
     /// With --json or --digests, annotations go to standard error.
@@ -115,8 +118,8 @@ pub fn run(args: &Args) -> CommandResult {
         return program::run(args);
     }
 
-    let scenario = args.settings.load_any(args.scenario.path())?;
-    args.check(scenario.as_ref())?;
+    let source = Source::load(args.scenario.path(), args.swarm, &args.settings)?;
+    args.check(source.file())?;
 
     watch::catch_signals()?;
     warn_if_slow();
@@ -125,27 +128,30 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(Seeds::Fresh(first)) = args.seeds {
         print_progress(&row("seeds", format!("fresh, from {first}")));
     }
-    let mut campaign = search::search(args, scenario.as_ref(), &watch);
-    if let Some(scenario) = &scenario
+    let mut campaign = search::search(args, &source, &watch);
+    if source.file().is_some()
         && let Some(report) = campaign.failures.first_mut()
     {
-        args.scenario_of_seed(Some(scenario), report.seed)
+        args.scenario_of_seed(&source, report.seed)
             .diagnose_settle(report);
     }
 
-    let mut findings = Findings::new(args, &campaign, began.elapsed(), watch.unfinished());
+    let mut findings = Findings::new(args, &source, &campaign, began.elapsed(), watch.unfinished());
     if args.prints_data()
         && findings.stopped_by == Some(StopReason::Signal)
         && let Some(note) = findings.stop_note()
     {
         print_progress(&note);
     }
-    let written = triage_and_write(args, scenario.as_ref(), &mut findings);
+    let written = triage_and_write(args, &source, &mut findings);
 
     if args.json {
         print_line(&findings.to_json());
     } else if args.digests {
         print_exempt_and_skipped(&campaign);
+        for (label, text) in findings.limits() {
+            print_progress(&row(label, text));
+        }
     }
     args.annotate(&github::annotations(&findings));
     written?;
@@ -156,7 +162,7 @@ pub fn run(args: &Args) -> CommandResult {
         print_progress(&reason);
     }
     Ok(success_if(
-        campaign.failures.is_empty() && !campaign.has_checked_nothing(),
+        campaign.failures.is_empty() && findings.nothing_checked().is_none(),
     ))
 }
 
@@ -171,17 +177,21 @@ fn print_exempt_and_skipped(campaign: &Campaign) {
 
 impl Args {
     fn check(&self, scenario: Option<&ScenarioFile>) -> Result<()> {
-        if let Some(scenario) = scenario
-            && self.flaw.is_some()
-        {
-            refuse_leader(scenario, "--flaw")?;
+        if let Some(scenario) = scenario {
+            if self.flaw.is_some() {
+                refuse_leader(scenario, "--flaw")?;
+            }
+            if self.report.is_some() {
+                refuse_leader(scenario, "--report")?;
+            }
         }
 
+        let outputs = || self.junit.iter().chain(&self.report);
         if let Some(path) = self.scenario.path() {
-            files::protect_scenario(path, &self.junit)?;
+            files::protect_scenario(path, outputs())?;
         }
-        // Check the path now, rather than reporting a typo after hours of work.
-        if let Some(path) = &self.junit {
+        // Check the paths now, rather than reporting a typo after hours of work.
+        for path in outputs() {
             files::prepare(path)?;
         }
         Ok(())
@@ -231,27 +241,23 @@ impl Args {
         self.json || self.digests
     }
 
-    /// Returns the scenario for `seed`. `scenario` is the loaded `--scenario`.
-    fn scenario_of_seed(&self, scenario: Option<&ScenarioFile>, seed: u64) -> ScenarioFile {
-        scenario
-            .cloned()
-            .unwrap_or_else(|| self.swarm.scenario(seed))
-            .with_flaw(self.flaw)
+    fn scenario_of_seed(&self, source: &Source<'_>, seed: u64) -> ScenarioFile {
+        source.scenario(seed).with_flaw(self.flaw)
     }
 
-    fn replay_command(&self, seed: u64) -> String {
-        let run = match self.scenario.path() {
-            Some(path) => format!("run {}", self.select(path)),
-            None => self.swarm.subcommand().to_owned(),
-        };
-        format!("cartwheel sim {run} --seed {seed}{}", flaw_option(self.flaw))
+    fn replay_command(&self, source: &Source<'_>, seed: u64) -> String {
+        format!(
+            "cartwheel sim {} --seed {seed}{}",
+            source.subcommand(),
+            flaw_option(self.flaw)
+        )
     }
 }
 
 /// Completes the findings, writes their files, and prints each part of the summary as soon as it is known.
 ///
 /// Continues after an error, so that no finding is lost, and returns the first error.
-fn triage_and_write(args: &Args, scenario: Option<&ScenarioFile>, findings: &mut Findings<'_>) -> Result<()> {
+fn triage_and_write(args: &Args, source: &Source<'_>, findings: &mut Findings<'_>) -> Result<()> {
     let mut written = Ok(());
 
     // A CI system may kill this process during triage, so the report is also written beforehand. A pipe gets
@@ -263,7 +269,7 @@ fn triage_and_write(args: &Args, scenario: Option<&ScenarioFile>, findings: &mut
         written = junit::write(path, findings);
     }
 
-    let mut triage = Triage::new(args, scenario, findings.campaign);
+    let mut triage = Triage::new(args, source, findings.campaign);
     findings.set_groups(triage.group());
     if !args.prints_data() {
         summary::print_result(args, findings);
@@ -275,6 +281,9 @@ fn triage_and_write(args: &Args, scenario: Option<&ScenarioFile>, findings: &mut
     }
     if let Some(path) = &args.junit {
         written = written.and(junit::write(path, findings));
+    }
+    if let Some(path) = &args.report {
+        written = written.and(triage.write_page(path, findings.failures.first()));
     }
     written
 }

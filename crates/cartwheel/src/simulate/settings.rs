@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Error, Result, anyhow, bail};
 use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Fork;
 use serde::Deserialize;
 use toml::de::DeTable;
 use toml::{Table, Value};
@@ -38,6 +39,9 @@ impl ScenarioPath {
 #[derive(clap::Args, Clone, Default)]
 pub struct Settings {
     /// Change a setting of the scenario, such as w=1 or network.loss=0.01 (can be repeated).
+    ///
+    /// The swarm takes those of a changed protocol: the keys of [experiment], oracles_off, lost_writes_max and
+    /// read_policy.
     #[arg(long, value_name = "KEY=VALUE", value_parser = single)]
     pub set: Vec<VariedSetting>,
 }
@@ -69,13 +73,11 @@ impl Settings {
         shell_path(path) + &self.options()
     }
 
-    /// Like [`Self::load`], for commands whose scenario is optional.
-    pub fn load_any(&self, path: Option<&Path>) -> Result<Option<ScenarioFile>> {
-        match path {
-            Some(path) => Ok(Some(self.load(path)?)),
-            None if self.set.is_empty() => Ok(None),
-            None => bail!("--set needs a scenario; `cartwheel sim swarm --show` prints one"),
-        }
+    /// Returns the settings for the scenarios of the swarm.
+    pub fn fork(&self) -> Result<Fork> {
+        Fork::of_table("--set", &self.change(Table::new())?).map_err(|problem| {
+            anyhow!("{problem}; the swarm draws the rest, and `cartwheel sim swarm --show` prints a scenario to edit")
+        })
     }
 
     pub fn load(&self, path: &Path) -> Result<ScenarioFile> {
@@ -130,7 +132,10 @@ impl Settings {
             .map_err(|error| anyhow!("{}: {}", path.display(), error.message()))?;
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
         table.entry("name").or_insert(stem.as_ref().into());
+        self.change(table)
+    }
 
+    fn change(&self, table: Table) -> Result<Table> {
         let mut file = Value::Table(table);
         for (index, setting) in self.set.iter().enumerate() {
             if let Some(earlier) = self.set[..index].iter().find(|earlier| setting.replaces(earlier)) {

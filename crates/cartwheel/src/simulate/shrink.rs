@@ -11,7 +11,7 @@ use cartwheel_sim::shrink::{Failure, ShrunkRun};
 use cartwheel_sim::{ScenarioFile, saved_runs, text};
 use serde::Serialize;
 
-use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
+use super::arguments::{Source, SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::rows::{print_command, print_explanation, print_row, print_rows};
 use super::settings::{ScenarioPath, Settings};
 use super::why::WhyArgs;
@@ -57,16 +57,12 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    let scenario = args.settings.load_any(args.scenario.path())?;
+    let source = Source::load(args.scenario.path(), args.swarm, &args.settings)?;
     if let Some(path) = args.scenario.path() {
         files::protect_scenario(path, [&args.output])?;
     }
-    let seed = args
-        .seed
-        .or_else(|| scenario.as_ref().and_then(|scenario| scenario.seed))
-        .unwrap_or(1);
-    let swarm = || args.swarm.scenario(seed);
-    let scenario = scenario.unwrap_or_else(swarm).with_flaw(args.flaw);
+    let seed = args.seed.or_else(|| source.file()?.seed).unwrap_or(1);
+    let scenario = source.scenario(seed).with_flaw(args.flaw);
     refuse_leader(&scenario, "`cartwheel shrink`")?;
 
     warn_if_slow();
@@ -99,6 +95,9 @@ fn print_nothing_to_shrink(scenario: &ScenarioFile, seed: u64) {
         "result",
         format!("seed {seed} of {name} {finding}: there is nothing to shrink"),
     );
+    if !scenario.oracles_off().is_empty() {
+        print_row("oracles off", scenario.oracles_off().join(", "));
+    }
 }
 
 pub struct Shrunk {

@@ -11,12 +11,13 @@ use cartwheel_sim::trace::Recording;
 use cartwheel_sim::workload::Transcript;
 use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile, page, parallel, saved_runs, text};
 
-use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
+use super::arguments::{Source, SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::operations::OperationsFile;
 use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_explanation, print_rows};
 use super::settings::{ScenarioPath, Settings};
 use super::timeline::{self, Line, Timeline};
+use super::watch::with_notice;
 use super::why::WhyArgs;
 use super::{history, list, rerun, scenario};
 use crate::common::files;
@@ -94,6 +95,8 @@ pub enum Command {
         seed: u64,
         #[command(flatten)]
         swarm: SwarmArgs,
+        #[command(flatten)]
+        settings: Settings,
         /// Print the generated scenario file instead of the result.
         #[arg(long)]
         show: bool,
@@ -206,21 +209,22 @@ pub fn run(command: Command) -> CommandResult {
         Command::Swarm {
             seed,
             swarm,
-            show: true,
+            settings,
+            show,
             output,
         } => {
-            let mut scenario = swarm.scenario(seed).with_flaw(output.flaw);
+            let source = Source::load(None, swarm, &settings)?;
+            let scenario = source.scenario(seed);
+            if !show {
+                return run_scenario(scenario, seed, [source.subcommand().as_str(); 2], &output);
+            }
+
+            let mut scenario = scenario.with_flaw(output.flaw);
             scenario.seed = Some(seed);
             // Print the file before running it, in case the run hangs or panics.
             print_line(&scenario.to_file_with_defaults().trim_end());
             print_success(&format!("\n# {}", Origin::comment(&scenario.run(seed))))
         }
-        Command::Swarm {
-            seed,
-            swarm,
-            show: false,
-            output,
-        } => run_scenario(swarm.scenario(seed), seed, [swarm.subcommand(); 2], &output),
     }
 }
 
@@ -253,7 +257,10 @@ fn run_scenario(
     let (mut report, recording) = with_progress(&scenario, |now_ns| {
         run_and_write(&scenario, seed, &published, output, timeline.as_mut(), now_ns)
     })?;
-    scenario.diagnose_settle(&mut report);
+    let activity =
+        "the run is red, perhaps only because `settle` is too short; repeating it without that limit";
+    with_notice("checking", activity, || scenario.diagnose_settle(&mut report));
+    report.require_settings_read();
 
     let cause = if output.json {
         print_json(&scenario, &report, output)

@@ -3,9 +3,12 @@
 mod baseline;
 mod categories;
 mod comparison;
+mod grid;
+mod intervals;
 mod label;
 mod measure;
 mod merge;
+mod over_time;
 mod plan;
 mod plot;
 mod samples;
@@ -15,14 +18,15 @@ mod vary;
 
 use std::ops::Range;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use cartwheel_sim::fuzz::Shard;
 use cartwheel_sim::parallel;
+use cartwheel_sim::text::row;
 use parking_lot::Mutex;
 
 use self::comparison::ComparisonArgs;
+use self::grid::GridArgs;
 use self::plan::Plan;
 use self::samples::Samples;
 pub use self::vary::VariedSetting;
@@ -31,14 +35,14 @@ use super::rows::{print_row, print_rows};
 use super::watch::{OrderedLines, Watch};
 use super::{arguments, data_file, watch};
 use crate::common::build::warn_if_slow;
-use crate::common::output::{CommandResult, print_line, print_progress, progress_bar};
+use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, success_if};
 
 #[derive(clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
-    after_help = "Exit status: 0 if all runs completed, regardless of their results, 2 on bad input. On \
-                  SIGINT or SIGTERM, the command writes its rows so far and then terminates with that \
+    after_help = "Exit status: 0 if all runs completed, regardless of their results, 1 if they tested \
+                  nothing or none read a setting of [experiment], 2 on bad input. On SIGINT or SIGTERM, the command writes its rows so far and then terminates with that \
                   signal."
 )]
 pub struct Args {
@@ -62,16 +66,8 @@ struct SweepArgs {
     scenarios: Vec<PathBuf>,
     #[command(flatten)]
     settings: super::settings::Settings,
-    /// Setting to vary and its values, such as workload.cart.clients=5,10,20 (can be repeated).
-    ///
-    /// PATH is the setting's path in the scenario file; a bare name is enough if only one section has it. VALUES
-    /// can be a range: r=1..4 (1, 2, 3) or r=1..=3. Values can be named: 'fault=none=[],crash=[{...}]'. All
-    /// combinations of values are run, except invalid ones, such as n=2 with w=3.
-    #[arg(long, value_name = "PATH=VALUES")]
-    vary: Vec<VariedSetting>,
-    /// Setting that varies together with the first --vary: `--vary r=1,1,2 --with w=1,3,2` runs three pairs.
-    #[arg(long, value_name = "PATH=VALUES", requires = "vary")]
-    with: Vec<VariedSetting>,
+    #[command(flatten)]
+    grid: GridArgs,
     /// Also do each run with this other `cartwheel` binary, such as a build without your changes.
     ///
     /// It gets the scenario without [experiment] and with all oracles. The column `code` is `baseline` or
@@ -101,22 +97,34 @@ struct SweepArgs {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    match &args.command {
-        Some(Command::Merge(merge)) => print_merged(&merge::run(merge)?, &merge.comparison)?,
-        None => sweep(&args.sweep)?,
+    let gap = match &args.command {
+        Some(Command::Merge(merge)) => {
+            let frame = merge::run(merge)?;
+            print_merged(&frame, &merge.comparison)?;
+            frame
+                .rows
+                .is_empty()
+                .then(|| "nothing was tested: the tables have no rows".to_owned())
+        }
+        None => {
+            let plan = Plan::new(&args.sweep.scenarios, &args.sweep)?;
+            sweep(&args.sweep, &plan)?;
+            plan.gap().filter(|_| watch::signal().is_none())
+        }
+    };
+
+    if let Some(gap) = &gap {
+        print_progress(&row("FAILED", gap));
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(success_if(gap.is_none()))
 }
 
-fn sweep(args: &SweepArgs) -> Result<()> {
-    let plan = Plan::new(&args.scenarios, args)?;
+fn sweep(args: &SweepArgs, plan: &Plan) -> Result<()> {
     if let Some(output) = &args.output {
         data_file::check(output, args.force)?;
     }
     args.comparison.check(&plan.columns)?;
-    args.comparison
-        .plot
-        .check(&plan.columns, &plan.dimensions(&args.vary))?;
+    args.comparison.plot.check(&plan.columns, &plan.dimensions())?;
 
     let names = args
         .scenarios
@@ -135,15 +143,22 @@ fn sweep(args: &SweepArgs) -> Result<()> {
     watch::catch_signals()?;
     warn_if_slow();
     let frame = Frame {
-        rows: run_shard(args, &plan, &samples),
+        rows: run_shard(args, plan, &samples),
         columns: plan.columns.clone(),
         metadata: plan.metadata.clone(),
     };
     if watch::signal().is_none() {
         plan.check_baseline()?;
     }
-    if frame.rows.is_empty() && watch::signal().is_some() {
-        return Ok(());
+    if frame.rows.is_empty() {
+        // A script that merges all shards expects a table from each.
+        return match &args.output {
+            Some(output) if watch::signal().is_none() => data_file::write(&frame, output, args.force),
+            _ => Ok(()),
+        };
+    }
+    if let Some(names) = summary::oracles_off(&frame) {
+        title += &format!(" (oracles off: {names})");
     }
 
     if args.json {
@@ -156,7 +171,7 @@ fn sweep(args: &SweepArgs) -> Result<()> {
         data_file::write(&frame, output, args.force)?;
     }
     print_summary(&frame, &args.comparison)?;
-    summary::print_red_runs(&frame, &plan);
+    summary::print_red_runs(&frame, plan);
     print_row("build", cartwheel_sim::BUILD);
     if let Some(build) = summary::baseline_build(&frame) {
         print_row("baseline", build);

@@ -1,6 +1,7 @@
 //! Plots of successful requests, their latency and the faults over simulated time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 
 use anyhow::Result;
@@ -22,11 +23,17 @@ const LINEAR_RATIO_MAX: f64 = 30.0;
 /// More faults than this share one entry in the legend.
 const NAMED_FAULTS_MAX: usize = 8;
 
+/// The division of a run's `duration` into intervals, of which only the last can be shorter.
+#[derive(Clone, Copy)]
+pub struct Ticks {
+    interval_us: u64,
+    end_us: u64,
+}
+
 /// The latencies of a run's successful requests, by the interval in which they ended.
 #[derive(Clone)]
 pub struct Timeline {
-    interval_us: u64,
-    end_us: u64,
+    pub ticks: Ticks,
     /// Percentiles cannot be merged, so each interval keeps the count of every latency.
     intervals: Vec<BTreeMap<u64, u64>>,
 }
@@ -38,33 +45,71 @@ pub struct Line<'a> {
     pub timeline: &'a Timeline,
 }
 
-impl Timeline {
+impl Ticks {
     /// `longest` is the duration of the longest run in the same plot, so that all have the same intervals.
     pub fn new(duration: Span, longest: Span) -> Self {
-        let end_us = duration.ns().div_ceil(1_000);
-        let interval_us = longest.ns().div_ceil(1_000 * STEP_US * POINTS_MAX) * STEP_US;
         Self {
-            interval_us,
-            end_us,
-            intervals: vec![BTreeMap::new(); end_us.div_ceil(interval_us) as usize],
+            interval_us: longest.ns().div_ceil(1_000 * STEP_US * POINTS_MAX) * STEP_US,
+            end_us: duration.ns().div_ceil(1_000),
+        }
+    }
+
+    pub fn count(self) -> usize {
+        self.end_us.div_ceil(self.interval_us) as usize
+    }
+
+    /// Returns the interval of a time, or `None` after the last one.
+    pub fn index(self, at_us: u64) -> Option<usize> {
+        (at_us < self.end_us).then(|| (at_us / self.interval_us) as usize)
+    }
+
+    pub fn bounds_us(self, index: usize) -> Range<u64> {
+        let start = index as u64 * self.interval_us;
+        start..self.end_us.min(start + self.interval_us)
+    }
+
+    pub fn start_s(self, index: usize) -> f64 {
+        self.bounds_us(index).start as f64 / 1e6
+    }
+
+    pub fn seconds(self, index: usize) -> f64 {
+        let Range { start, end } = self.bounds_us(index);
+        (end - start) as f64 / 1e6
+    }
+
+    pub fn end_s(self) -> f64 {
+        self.end_us as f64 / 1e6
+    }
+}
+
+impl Timeline {
+    /// See [`Ticks::new`] for `longest`.
+    pub fn new(duration: Span, longest: Span) -> Self {
+        let ticks = Ticks::new(duration, longest);
+        Self {
+            ticks,
+            intervals: vec![BTreeMap::new(); ticks.count()],
         }
     }
 
     pub fn record(&mut self, row: &OperationRow<'_>) {
-        if row.outcome == "ok" && row.end_us < self.end_us {
-            let interval = &mut self.intervals[(row.end_us / self.interval_us) as usize];
-            *interval.entry(row.latency_us).or_default() += 1;
+        if row.outcome == "ok"
+            && let Some(index) = self.ticks.index(row.end_us)
+        {
+            *self.intervals[index].entry(row.latency_us).or_default() += 1;
         }
     }
 
     /// Returns the start of each interval in seconds, its requests per second, and their p99 in milliseconds.
     fn points(&self) -> impl Iterator<Item = [f64; 3]> {
-        (0..).zip(&self.intervals).map(|(index, latencies)| {
-            let from_us = index * self.interval_us;
-            let seconds = self.interval_us.min(self.end_us - from_us) as f64 / 1e6;
+        self.intervals.iter().enumerate().map(|(index, latencies)| {
             let requests: u64 = latencies.values().sum();
             let p99_us = Statistic::Percentile(99).of(latencies).unwrap_or(f64::NAN);
-            [from_us as f64 / 1e6, requests as f64 / seconds, p99_us / 1e3]
+            [
+                self.ticks.start_s(index),
+                requests as f64 / self.ticks.seconds(index),
+                p99_us / 1e3,
+            ]
         })
     }
 }
@@ -74,23 +119,16 @@ pub fn write(path: &Path, title: &str, lines: &[Line<'_>]) -> Result<()> {
 }
 
 pub fn figure(title: &str, lines: &[Line<'_>]) -> Figure {
-    let panel = |title: &str, y, value: usize| {
+    let of_requests = |title: &str, y, value: usize| {
         let mut series = Vec::new();
         for (colour, line) in lines.iter().enumerate() {
             let points = line.timeline.points().map(|point| (point[0], point[value]));
             series.push(Series::new(line.name, colour, Style::Line, points));
         }
-        series.extend(fault_bands(lines));
-        Panel {
-            title: title.into(),
-            x_label: "simulated time (s)".into(),
-            x: Scale::Linear,
-            y,
-            series,
-        }
+        panel(title, y, series, lines)
     };
-    let served = panel("successful requests (per second)", Scale::Linear, 1);
-    let latency = panel("99th percentile of their latency (ms)", latency_scale(lines), 2);
+    let served = of_requests("successful requests (per second)", Scale::Linear, 1);
+    let latency = of_requests("99th percentile of their latency (ms)", latency_scale(lines), 2);
 
     let seed = lines
         .first()
@@ -99,6 +137,18 @@ pub fn figure(title: &str, lines: &[Line<'_>]) -> Figure {
     Figure {
         title: format!("{title}{seed}"),
         panels: vec![served, latency],
+    }
+}
+
+/// Returns a panel with `series` and the faults of `lines`.
+pub fn panel(title: &str, y: Scale, mut series: Vec<Series>, lines: &[Line<'_>]) -> Panel {
+    series.extend(fault_bands(lines));
+    Panel {
+        title: title.into(),
+        x_label: "simulated time (s)".into(),
+        x: Scale::Linear,
+        y,
+        series,
     }
 }
 

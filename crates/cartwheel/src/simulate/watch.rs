@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Once};
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile, parallel};
+use cartwheel_sim::text::row;
+use cartwheel_sim::{Observers, Report, ScenarioFile, parallel};
 use indicatif::ProgressBar;
 use parking_lot::{Mutex, MutexGuard};
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -16,6 +17,8 @@ use crate::common::output::{print_line, print_progress};
 
 /// A run is reported as slow after this time, and again each time its running time doubles.
 const SLOW: Duration = Duration::from_secs(10);
+
+const NOTICE_DELAY: Duration = Duration::from_millis(500);
 
 static IS_STOPPED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 static SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
@@ -44,6 +47,14 @@ pub fn exit_by_signal() {
     }
 }
 
+/// Calls `work`, and says what it is doing if that takes more than a moment. Unlike a progress bar, this also
+/// reaches a log or a pipe.
+pub fn with_notice<T>(label: &str, activity: &str, work: impl FnOnce() -> T) -> T {
+    let notice = Once::new();
+    let print = || notice.call_once(|| print_progress(&row(label, activity)));
+    parallel::with_ticker(NOTICE_DELAY, print, work)
+}
+
 #[derive(Default)]
 pub struct Watch {
     running: Mutex<BTreeMap<String, Running>>,
@@ -62,16 +73,16 @@ impl Watch {
 
     /// Runs a scenario. Returns `None` if a signal has stopped the campaign.
     pub fn run(&self, name: &str, scenario: &ScenarioFile, seed: u64) -> Option<Report> {
-        self.run_observed(name, scenario, seed, None)
+        self.run_observed(name, scenario, seed, Observers::default())
     }
 
-    /// Like [`Self::run`], but passes each operation to `on_operation`.
+    /// Like [`Self::run`], but also calls `on_operation` and `on_totals` of `callbacks`.
     pub fn run_observed(
         &self,
         name: &str,
         scenario: &ScenarioFile,
         seed: u64,
-        on_operation: Option<&mut dyn FnMut(&OperationRow<'_>)>,
+        callbacks: Observers<'_>,
     ) -> Option<Report> {
         if signal().is_some() {
             return None;
@@ -86,7 +97,8 @@ impl Watch {
         let mut observers = Observers::default();
         observers.now_ns = Some(&*simulated_ns);
         observers.is_stopped = Some(&**IS_STOPPED);
-        observers.on_operation = on_operation.map(|callback| callback as _);
+        observers.on_operation = callbacks.on_operation.map(|callback| callback as _);
+        observers.on_totals = callbacks.on_totals.map(|callback| callback as _);
 
         self.running().insert(name.into(), running);
         let report = scenario.run_observed(seed, observers);

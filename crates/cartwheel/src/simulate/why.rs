@@ -29,7 +29,7 @@ impl WhyArgs {
     pub fn explain_within(self, scenario: &ScenarioFile, report: &Report, time: Duration) -> Option<Cause> {
         let bar = progress_bar(
             None,
-            "{spinner} finding the cause: {pos} runs, {elapsed}; --why-seeds 0 skips this",
+            "{spinner} trying other seeds to find the cause: {pos} runs, {elapsed}; --why-seeds 0 skips this",
         );
         let began = Instant::now();
         let may_continue = || {
@@ -46,7 +46,14 @@ impl WhyArgs {
             threads: threads(None),
             may_continue: &may_continue,
         };
-        let cause = scenario.explain(report, &effort);
+        let explain = || scenario.explain(report, &effort);
+        let cause = if bar.is_hidden() && seeds != Some(0) {
+            let activity =
+                "for the cause, by trying other seeds without each fault; --why-seeds 0 skips this";
+            watch::with_notice("searching", activity, explain)
+        } else {
+            explain()
+        };
         bar.finish_and_clear();
         cause
     }

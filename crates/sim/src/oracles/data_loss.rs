@@ -90,12 +90,16 @@ impl Oracle {
                     None => true,
                 };
                 if is_destroyed {
-                    self.destroyed.insert(write);
+                    self.destroyed.insert(write, snapshot.at_ns);
                     let is_refilling = |node, partition| self.recovery.is_refilling(node, partition);
                     self.inventory.on_write_destroyed(snapshot, key, is_refilling);
                 }
             }
         }
+    }
+
+    pub fn first_loss_ns(&self) -> Option<u64> {
+        self.destroyed.first_loss_ns
     }
 
     /// Returns the plain writes and data type updates whose last copy a fault destroyed.

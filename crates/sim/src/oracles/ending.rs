@@ -178,6 +178,9 @@ impl Oracle {
 
     /// Records the details of the writes that a check at `at_ns` found to be lost.
     pub fn note_lost(&mut self, at_ns: u64, lost: &[LostWrite], key_of: impl Fn(WriteId) -> Option<Key>) {
+        for LostWrite { write, .. } in lost {
+            self.destroyed.on_lost(write);
+        }
         for LostWrite { write, why, .. } in lost.iter().take(Violations::EXAMPLES_MAX - self.lost.len()) {
             let has_one_value = key_of(write.id).is_some_and(|key| self.findings.one_value.contains(&key));
             let exemption = if self.destroyed.writes().contains(&write.id) {

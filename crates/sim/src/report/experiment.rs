@@ -1,8 +1,12 @@
-//! The figures that changed code reports.
+//! The figures that changed code reports, and the settings that it has not read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use experiment::{Histogram, Kind, Run, declarations};
+
+use super::{Report, Verdict};
+use crate::scenario::file::ScenarioFile;
+use crate::util::words::and;
 
 /// A figure of a counter or a distribution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +60,51 @@ pub(crate) fn figures_of(run: &Run) -> BTreeMap<String, Option<f64>> {
         );
     }
     figures
+}
+
+impl Report {
+    /// Fails a run that has not read one of its settings, and so has not tested the change behind it. Many runs
+    /// use [`SettingsCoverage`] instead, because one of them need not reach every change.
+    pub fn require_settings_read(&mut self) {
+        if self.expectations_hold && !self.measurements.unread_settings.is_empty() {
+            self.measurements.fails_for_unread_settings = true;
+            self.expectations_hold = false;
+            self.verdict = Verdict::Red;
+        }
+    }
+}
+
+/// Which of the stated settings of `[experiment]` a set of runs has read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SettingsCoverage {
+    stated: BTreeSet<String>,
+    read: BTreeSet<String>,
+}
+
+impl SettingsCoverage {
+    /// Adds a run of `scenario`.
+    pub fn add(&mut self, scenario: &ScenarioFile, report: &Report) {
+        for name in scenario.experiment.keys() {
+            self.stated.insert(name.clone());
+            if !report.measurements.unread_settings.contains(name) {
+                self.read.insert(name.clone());
+            }
+        }
+    }
+
+    /// Explains why the runs have not tested a change, if none of them has read its setting.
+    pub fn gap(&self) -> Option<String> {
+        let unread = Vec::from_iter(self.stated.difference(&self.read).cloned());
+        (!unread.is_empty()).then(|| describe_unread("no run read", &unread))
+    }
+}
+
+pub(crate) fn describe_unread(subject: &str, names: &[String]) -> String {
+    format!(
+        "the change was not tested: {subject} {}; add the faults or requests that reach its `setting!`, or leave \
+         it out",
+        and(names.iter().map(|name| format!("experiment.{name}")))
+    )
 }
 
 impl Statistic {

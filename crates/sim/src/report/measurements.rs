@@ -97,6 +97,15 @@ pub struct Measurements {
     /// The figures that changed code has reported, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub experiment: BTreeMap<String, Option<f64>>,
+    /// The settings of `[experiment]` that no code read during the run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unread_settings: Vec<String>,
+    /// Whether the run fails only for that reason.
+    #[serde(skip)]
+    pub(crate) fails_for_unread_settings: bool,
+    /// When the first lost write was lost: when a fault destroyed its last copy, or else when it was acknowledged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_loss_us: Option<u64>,
     /// The oracles that the scenario has turned off.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub oracles_off: Vec<String>,
@@ -105,7 +114,7 @@ pub struct Measurements {
     pub(crate) lack_of_progress: Option<String>,
     /// Whether it is red because it had no request.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_idle: bool,
+    pub is_idle: bool,
     /// The pairs of features that occurred together. Only fuzzing campaigns report these.
     #[serde(skip)]
     pub pairs: super::FeaturePairs,

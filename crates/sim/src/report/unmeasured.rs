@@ -1,7 +1,7 @@
 //! Why a run has no value for a figure.
 
 /// The beginnings of figures' names, each with the reason why such a figure can be missing.
-const REASONS: [(&[&str], &str); 17] = [
+const REASONS: [(&[&str], &str); 18] = [
     (
         &["availability", "first_attempt_availability", "gap_us"],
         "no request was sent",
@@ -23,6 +23,7 @@ const REASONS: [(&[&str], &str); 17] = [
         "it is not measured for data types",
     ),
     (&["throughput_per_s"], "the warm-up took the whole run"),
+    (&["first_loss_us"], "no write was lost"),
     (&["converge_us"], "the replicas never agreed"),
     (
         &["detect_first_us"],

@@ -5,6 +5,7 @@ pub(crate) mod meter;
 pub(crate) mod recorder;
 pub(super) mod snapshot;
 pub(crate) mod states;
+mod totals;
 
 use std::borrow::Borrow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,6 +15,7 @@ use cartwheel_core::{Boot, Config, Input, Output};
 
 use self::recorder::Recorder;
 use self::recorder::parts::PendingParts;
+pub use self::totals::Totals;
 use super::faults::Faults;
 use crate::report::operations::OperationRow;
 use crate::scenario::file::ScenarioFile;
@@ -36,6 +38,9 @@ pub struct Observers<'a> {
     pub is_stopped: Option<&'a AtomicBool>,
     /// Called with each operation when it completes.
     pub on_operation: Option<&'a mut dyn FnMut(&OperationRow<'_>)>,
+    /// Called before the first event and after the last. It returns the time, in nanoseconds, at which it wants
+    /// the next call. A run with a leader never calls it.
+    pub on_totals: Option<&'a mut dyn FnMut(Totals) -> u64>,
     /// Called with consecutive parts of the recording, for a [`TraceWriter`](crate::trace::TraceWriter).
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
     /// Whether to deliver the recording in one piece at the end, as an HTML page needs. Memory use then grows
@@ -74,6 +79,7 @@ pub(crate) struct Audience<'a> {
     observers: Observers<'a>,
     recorder: Option<Box<Recorder>>,
     parts: PendingParts,
+    pub totals_due_ns: u64,
 }
 
 impl<'a> Audience<'a> {
@@ -88,6 +94,11 @@ impl<'a> Audience<'a> {
             ))
         });
         Self {
+            totals_due_ns: if observers.on_totals.is_some() {
+                0
+            } else {
+                u64::MAX
+            },
             observers,
             recorder,
             parts: PendingParts::default(),

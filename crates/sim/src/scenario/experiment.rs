@@ -24,6 +24,14 @@ impl ScenarioFile {
         self.expect.oracles_off.as_deref().unwrap_or_default()
     }
 
+    /// Returns the settings that this build's code reads, and that the scenario leaves at their defaults.
+    pub fn unstated_settings(&self) -> Vec<&'static str> {
+        let names = setting_names().into_iter();
+        names
+            .filter(|name| !self.experiment.contains_key(*name))
+            .collect()
+    }
+
     /// Returns the scenario for a build without the researcher's changes.
     #[must_use]
     pub fn without_experiment(mut self) -> Self {

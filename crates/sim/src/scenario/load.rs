@@ -153,6 +153,15 @@ impl ScenarioFile {
         }
     }
 
+    /// Returns whether the scenario turns its clients off, to study the nodes alone.
+    pub(crate) fn has_no_clients(&self) -> bool {
+        let workload = &self.workload;
+        matches!(workload.arrivals, ArrivalSpec::Open { rate: 0.0 })
+            && workload.rate_changes.is_none()
+            && workload.file.is_none()
+            && self.visit.is_empty()
+    }
+
     /// Returns the number of keys that are written before time zero.
     pub(crate) fn preloaded_keys(&self) -> u32 {
         match (self.workload.preload, &self.workload.kind) {

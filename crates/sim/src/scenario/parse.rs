@@ -370,8 +370,8 @@ think = { fixed = { value = "5ms" } }
             "a.toml:10: workload.registers.keys: 0; allowed: 1 to 1000000"
         );
         assert_eq!(
-            kind("counters]\nclients = 1\nkeys = 1\nrate = 0"),
-            "a.toml:11: workload.counters.rate: 0; allowed: 0.001 to 1000000 visits a second"
+            kind("counters]\nclients = 1\nkeys = 1\nrate = -1"),
+            "a.toml:11: workload.counters.rate: -1; allowed: 0, or 0.001 to 1000000 visits a second"
         );
         let both = kind(&format!("counters]\nclients = 1\nkeys = 1\nrate = 5\n{think}"));
         assert!(

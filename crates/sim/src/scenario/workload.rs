@@ -314,10 +314,10 @@ impl WorkloadSpec {
 
         match &self.arrivals {
             ArrivalSpec::Closed { think } => think.check(&format!("{section}.think"))?,
-            ArrivalSpec::Open { rate } if !(0.001..=1e6).contains(rate) => {
+            ArrivalSpec::Open { rate } if *rate != 0.0 && !(0.001..=1e6).contains(rate) => {
                 return wrong(
                     "rate",
-                    format!("{rate}; allowed: 0.001 to 1000000 visits a second"),
+                    format!("{rate}; allowed: 0, or 0.001 to 1000000 visits a second"),
                 );
             }
             ArrivalSpec::Open { .. } => {}

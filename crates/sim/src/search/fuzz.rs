@@ -12,7 +12,7 @@ use cartwheel_check::Judgement;
 use crate::explain::text::faults::missed_fault;
 use crate::report::pairs::FeaturePairs;
 use crate::report::states::ReachedStates;
-use crate::report::{Report, Verdict};
+use crate::report::{Report, SettingsCoverage, Verdict};
 use crate::scenario::counter::Counter;
 use crate::util::parallel;
 
@@ -60,6 +60,8 @@ pub struct Campaign {
     pub p99_us_max: [Option<u64>; 2],
     /// The oracles that the scenario turns off.
     pub oracles_off: Vec<String>,
+    /// The settings of a fork that the runs have read. Only the caller knows the scenarios, and can add to it.
+    pub settings: SettingsCoverage,
 }
 
 /// What a campaign does when a seed fails.

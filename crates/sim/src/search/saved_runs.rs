@@ -14,8 +14,16 @@ pub fn header(summary: &str, report: &Report, replay_command: Option<&str>) -> S
         .map(|command| format!("Replay: {command}"))
         .unwrap_or_default();
 
+    let oracles_off = match &report.measurements.oracles_off[..] {
+        [] => String::new(),
+        names => format!("Oracles off: {}.", names.join(", ")),
+    };
+
     let mut text = String::new();
-    for line in [summary, &origin, &replay].into_iter().flat_map(str::lines) {
+    for line in [summary, &oracles_off, &origin, &replay]
+        .into_iter()
+        .flat_map(str::lines)
+    {
         // TOML forbids control characters, even in comments.
         text += &format!("# {}\n", line.replace(char::is_control, " "));
     }

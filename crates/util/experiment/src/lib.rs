@@ -24,6 +24,8 @@ mod value;
 
 #[doc(hidden)]
 pub use inventory::submit;
+/// Logarithms and powers that need no `std`, and give the same result on every platform.
+pub use libm;
 
 #[cfg(feature = "simulator")]
 pub use self::run::{Histogram, Run};

@@ -1,7 +1,7 @@
 //! The run on the current thread, which the macros reach.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::value::{SettingType, Value};
 
@@ -11,6 +11,7 @@ pub type Histogram = BTreeMap<u64, u64>;
 #[derive(Debug, Default)]
 struct State {
     settings: BTreeMap<String, Value>,
+    unread: BTreeSet<String>,
     measurements: BTreeMap<&'static str, Histogram>,
 }
 
@@ -28,6 +29,7 @@ pub struct Run {
 impl Run {
     pub fn begin(settings: BTreeMap<String, Value>) -> Self {
         let state = State {
+            unread: settings.keys().cloned().collect(),
             settings,
             measurements: BTreeMap::new(),
         };
@@ -45,6 +47,11 @@ impl Run {
                 .unwrap_or_default()
         })
     }
+
+    /// Returns the settings that no code has read so far.
+    pub fn unread_settings(&self) -> Vec<String> {
+        CURRENT.with_borrow(|state| state.iter().flat_map(|state| &state.unread).cloned().collect())
+    }
 }
 
 impl Drop for Run {
@@ -54,7 +61,11 @@ impl Drop for Run {
 }
 
 pub(crate) fn read<T: SettingType>(name: &str) -> Option<T> {
-    CURRENT.with_borrow(|state| T::from_value(state.as_ref()?.settings.get(name)?))
+    CURRENT.with_borrow_mut(|state| {
+        let state = state.as_mut()?;
+        state.unread.remove(name);
+        T::from_value(state.settings.get(name)?)
+    })
 }
 
 pub(crate) fn record(name: &'static str, value: u64) {
@@ -83,7 +94,9 @@ mod tests {
     fn only_the_innermost_run_is_reached() {
         assert_eq!(step(), 1);
         let outer = Run::begin([("width".into(), Value::Integer(2))].into());
+        assert_eq!(outer.unread_settings(), ["width"]);
         assert_eq!(step(), 2);
+        assert!(outer.unread_settings().is_empty());
 
         let inner = Run::begin(BTreeMap::new());
         assert_eq!(step(), 1);

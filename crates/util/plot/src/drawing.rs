@@ -204,7 +204,7 @@ impl Panel {
             x = x.with_ticks_at(points().map(|point| point.x).collect());
         }
 
-        let error_bar_ends = points().flat_map(|point| [point.y - point.margin, point.y + point.margin]);
+        let error_bar_ends = points().flat_map(|point| point.error_bar.unwrap_or([point.y; 2]));
         (x, Axis::new(&self.y, error_bar_ends))
     }
 
@@ -312,10 +312,18 @@ impl Series {
             };
 
             let thin_pen = pen.stroke_width(1);
-            let error_bar = |&Point { x, y, margin }: &Point| {
-                ErrorBar::new_vertical(x + shift, y - margin, y, y + margin, thin_pen, ERROR_BAR_WIDTH)
+            let error_bar = |&Point { x, y, error_bar }: &Point| {
+                let [low, high] = error_bar.filter(|[low, high]| low < high)?;
+                Some(ErrorBar::new_vertical(
+                    x + shift,
+                    low,
+                    y,
+                    high,
+                    thin_pen,
+                    ERROR_BAR_WIDTH,
+                ))
             };
-            chart.draw_series(points.iter().filter(|point| point.margin > 0.0).map(error_bar))?;
+            chart.draw_series(points.iter().filter_map(error_bar))?;
         }
         Ok(())
     }

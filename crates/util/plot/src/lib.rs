@@ -64,8 +64,8 @@ pub struct Point {
     pub x: f64,
     /// NaN leaves a gap.
     pub y: f64,
-    /// Half the height of the error bar.
-    pub margin: f64,
+    /// The lower and the upper end of the error bar.
+    pub error_bar: Option<[f64; 2]>,
 }
 
 impl Series {
@@ -77,7 +77,11 @@ impl Series {
     ) -> Self {
         let points = points
             .into_iter()
-            .map(|(x, y)| Point { x, y, margin: 0.0 })
+            .map(|(x, y)| Point {
+                x,
+                y,
+                error_bar: None,
+            })
             .collect();
         Self {
             name: name.to_owned(),

@@ -7,6 +7,7 @@ use cartwheel_sim::{Report, ScenarioFile};
 use cartwheel_testkit::traffic::problem::Symptom;
 
 use super::findings::{Failure, Findings};
+use crate::fork;
 use crate::plan::pick;
 
 const LOADS: [fn(&mut Draws) -> Load; 10] = [
@@ -80,7 +81,7 @@ pub fn run(seed: u64, findings: &mut Findings) {
     } = LOADS[(seed % LOADS.len() as u64) as usize](draws);
 
     let text = format!("name = 'load'\nabout = ''\nduration = '{duration_ms}ms'\nsettle = '10m'\n{tables}");
-    let report = ScenarioFile::parse("load", &text).unwrap().run(seed);
+    let report = fork::run(ScenarioFile::parse("load", &text).unwrap(), seed);
     if !report.expectations_hold {
         findings.fail(Failure::Checker, format!("{report}\n{text}"));
         return;
@@ -330,9 +331,11 @@ fn wrong_clock_in_isolation(draws: &mut Draws) -> Load {
 #[ignore = "second tier: slow"]
 fn every_load_meets_its_budget() {
     let seeds = std::env::var("CARTWHEEL_DRILL_SEEDS").map_or(0..40, |text| crate::parse_seeds(&text));
-    for seed in seeds {
-        let mut findings = Findings::default();
-        run(seed, &mut findings);
-        assert!(findings.failures.is_empty(), "seed {seed}: {findings}");
-    }
+    fork::with_settings(|| {
+        for seed in seeds {
+            let mut findings = Findings::default();
+            run(seed, &mut findings);
+            assert!(findings.failures.is_empty(), "seed {seed}: {findings}");
+        }
+    });
 }

@@ -3,20 +3,25 @@
 use std::fmt;
 use std::time::Duration;
 
-use cartwheel_sim::Report;
 use cartwheel_sim::cause::Cause;
 use cartwheel_sim::fuzz::{Campaign, Shard};
 use cartwheel_sim::shrink::Symptom;
 use cartwheel_sim::triage::FailureKind;
 use cartwheel_sim::words::{and, plural};
+use cartwheel_sim::{Report, ScenarioFile};
 use serde::Serialize;
 
 use super::Args;
+use crate::simulate::arguments::Source;
 use crate::simulate::shrink::ShrunkFile;
 use crate::simulate::watch;
 
 pub struct Findings<'a> {
     pub campaign: &'a Campaign,
+    /// The scenario or the swarm, with the options that change it.
+    pub subject: String,
+    /// The scenario of the first seed. All seeds have its settings of a fork.
+    pub scenario: ScenarioFile,
     pub failures: Vec<Failure<'a>>,
     /// The failure groups. Empty before triage.
     pub groups: Vec<Group>,
@@ -84,12 +89,18 @@ pub enum StopReason {
 }
 
 impl<'a> Findings<'a> {
-    pub fn new(args: &Args, campaign: &'a Campaign, took: Duration, unfinished: Vec<String>) -> Self {
+    pub fn new(
+        args: &Args,
+        source: &Source<'_>,
+        campaign: &'a Campaign,
+        took: Duration,
+        unfinished: Vec<String>,
+    ) -> Self {
         let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds());
         let failures = campaign.failures.iter().map(|report| Failure {
             report,
             cause: cause(report),
-            replay: args.replay_command(report.seed),
+            replay: args.replay_command(source, report.seed),
             group: None,
             shrunk: None,
             why: None,
@@ -112,6 +123,8 @@ impl<'a> Findings<'a> {
 
         Self {
             campaign,
+            subject: source.name(),
+            scenario: source.scenario(args.seeds().start),
             failures: failures.collect(),
             groups: Vec::new(),
             seeds_planned,
@@ -165,6 +178,7 @@ impl<'a> Findings<'a> {
             format!("{}.", failure.cause),
             format!("replay: {}", failure.replay),
         ];
+        lines.extend(self.limit_lines());
         if self.failures.len() > 1
             && let Some(index) = failure.group
         {
@@ -233,15 +247,38 @@ impl<'a> Findings<'a> {
     }
 
     /// Returns why the campaign does not pass even though no seed failed.
-    pub fn nothing_checked(&self) -> Option<&'static str> {
+    pub fn nothing_checked(&self) -> Option<String> {
         if !self.campaign.has_checked_nothing() {
-            return None;
+            return self.campaign.settings.gap().filter(|_| self.failures.is_empty());
         }
-        Some(match self.campaign.seeds {
-            0 if self.stopped_by == Some(StopReason::Signal) => "nothing was checked: no seed finished",
-            0 => "nothing was checked: this --shard contains none of the --seeds",
-            _ => "nothing was checked: no seed exercised any guarantee",
-        })
+        let reason = match self.campaign.seeds {
+            0 if self.stopped_by == Some(StopReason::Signal) => "no seed finished",
+            0 => "this --shard contains none of the --seeds",
+            _ => "no seed exercised any guarantee",
+        };
+        Some(format!("nothing was checked: {reason}"))
+    }
+
+    /// Returns what a campaign on a changed protocol has not covered, each with a label.
+    pub fn limits(&self) -> Vec<(&'static str, String)> {
+        let mut limits = Vec::new();
+        if let names @ [_, ..] = self.scenario.oracles_off() {
+            limits.push(("oracles off", names.join(", ")));
+        }
+        if let names @ [_, ..] = &self.scenario.unstated_settings()[..] {
+            let text = format!(
+                "{}; the runs used the default, which --set changes",
+                names.join(", ")
+            );
+            limits.push(("not set", text));
+        }
+        limits
+    }
+
+    pub fn limit_lines(&self) -> impl Iterator<Item = String> {
+        self.limits()
+            .into_iter()
+            .map(|(label, text)| format!("{label}: {text}"))
     }
 
     pub fn to_json(&self) -> String {
@@ -269,6 +306,10 @@ impl<'a> Findings<'a> {
             "linearizable": linearizable,
             "missing_pairs": self.campaign.pairs.missing(),
             "missing_states": self.campaign.states.missing(),
+            "oracles_off": self.scenario.oracles_off(),
+            "experiment": self.scenario.experiment,
+            "experiment_defaults": self.scenario.unstated_settings(),
+            "subject": self.subject,
             "nothing_checked": self.nothing_checked(),
             "failures": self.failures,
             "groups": groups,

@@ -5,7 +5,7 @@ use super::findings::Findings;
 /// GitHub truncates longer messages.
 const MESSAGE_BYTES_MAX: usize = 4_096;
 
-/// Returns an error for each group of failures, and a notice if the campaign ended early.
+/// Returns an error for each group of failures, and notices about what the campaign has left out.
 pub fn annotations(findings: &Findings<'_>) -> Vec<String> {
     let mut annotations = Vec::new();
     for group in &findings.groups {
@@ -25,7 +25,14 @@ pub fn annotations(findings: &Findings<'_>) -> Vec<String> {
     }
 
     if let Some(reason) = findings.nothing_checked() {
-        annotations.push(annotation("error", "cartwheel fuzz", reason));
+        annotations.push(annotation("error", "cartwheel fuzz", &reason));
+    }
+    if findings.failures.is_empty() {
+        annotations.extend(
+            findings
+                .limit_lines()
+                .map(|line| annotation("notice", "cartwheel fuzz", &line)),
+        );
     }
     if let Some(note) = findings.stop_note() {
         annotations.push(annotation("notice", "cartwheel fuzz", &note));

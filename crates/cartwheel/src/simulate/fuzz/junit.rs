@@ -17,15 +17,22 @@ pub fn write(path: &Path, findings: &Findings<'_>) -> Result<()> {
         whole.status = TestCaseStatus::non_success(NonSuccessKind::Failure);
         whole.status.set_message(reason);
     }
-    if let Some(note) = findings.stop_note() {
-        whole.set_system_out(note);
+    let notes = Vec::from_iter(findings.stop_note().into_iter().chain(findings.limit_lines()));
+    if !notes.is_empty() {
+        whole.set_system_out(notes.join("\n"));
     }
 
     let mut cases = vec![whole];
     for failure in &findings.failures {
         cases.push(test_case(findings, failure));
     }
-    write_cases(path, cases)
+
+    let mut suite = suite();
+    suite.add_property(("subject", findings.subject.as_str()));
+    if let names @ [_, ..] = findings.scenario.oracles_off() {
+        suite.add_property(("oracles_off", names.join(" ").as_str()));
+    }
+    write_cases(path, suite, cases)
 }
 
 /// Writes the result of testing a user's program, as one test case.
@@ -46,12 +53,16 @@ pub fn write_for_program(
                 .set_description(&failure.story);
         }
     }
-    write_cases(path, [case])
+    write_cases(path, suite(), [case])
 }
 
-fn write_cases(path: &Path, cases: impl IntoIterator<Item = TestCase>) -> Result<()> {
+fn suite() -> TestSuite {
     let mut suite = TestSuite::new("cartwheel fuzz");
     suite.add_property(("build", cartwheel_sim::BUILD));
+    suite
+}
+
+fn write_cases(path: &Path, mut suite: TestSuite, cases: impl IntoIterator<Item = TestCase>) -> Result<()> {
     suite.add_test_cases(cases);
     let mut report = Report::new("cartwheel fuzz");
     report.add_test_suite(suite);

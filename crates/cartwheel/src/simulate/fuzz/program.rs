@@ -37,9 +37,6 @@ pub struct ProgramArgs {
     /// Copy all that the program prints to standard error.
     #[arg(long, requires = "command")]
     show_output: bool,
-    /// Write the failing run as an HTML page.
-    #[arg(long, requires = "command", value_name = "FILE")]
-    report: Option<PathBuf>,
 }
 
 fn probability(text: &str) -> Result<f64, &'static str> {
@@ -55,7 +52,7 @@ pub fn run(args: &Args) -> CommandResult {
     for source in settings.sources.iter().chain([&settings.scenario]) {
         files::protect_input(source, "an input of this test");
     }
-    for path in args.junit.iter().chain(&program.report) {
+    for path in args.junit.iter().chain(&args.report) {
         files::prepare(path)?;
     }
 
@@ -149,7 +146,7 @@ fn settings(args: &Args) -> Result<Settings> {
         threads: 1,
         failures: args.failures.clone(),
         sources,
-        report: args.program.report.clone(),
+        report: args.report.clone(),
         shrink_seconds: args.shrink.as_secs_f64(),
         test: name,
         command: std::env::args_os()

@@ -1,21 +1,22 @@
 //! The main loop of a campaign, with progress reporting.
 
 use parking_lot::Mutex;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::{Duration, Instant};
 
+use cartwheel_sim::Report;
 use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Fuzzer, Shard};
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::text::row;
 use cartwheel_sim::triage::FailureKind;
-use cartwheel_sim::{Report, ScenarioFile};
 use indicatif::ProgressBar;
 
 use super::Args;
 use crate::common::output::{print_progress, progress_bar};
-use crate::simulate::arguments::threads;
+use crate::simulate::arguments::{Source, threads};
 use crate::simulate::watch::{OrderedLines, Watch};
 
-pub fn search(args: &Args, scenario: Option<&ScenarioFile>, watch: &Watch) -> Campaign {
+pub fn search(args: &Args, source: &Source<'_>, watch: &Watch) -> Campaign {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
     let seeds = shard.seeds(args.seeds());
     let bar = seeds_bar(args, shard);
@@ -30,14 +31,21 @@ pub fn search(args: &Args, scenario: Option<&ScenarioFile>, watch: &Watch) -> Ca
     let digests = Mutex::new(OrderedLines::new(seeds.clone()));
 
     let run = |seed| {
-        let report = watch.run(
-            &format!("seed {seed}"),
-            &args.scenario_of_seed(scenario, seed),
-            seed,
-        )?;
+        let scenario = args.scenario_of_seed(source, seed);
+        let print_found = |check: &str| {
+            let text = format!("seed {seed} ({check}): {}", args.replay_command(source, seed));
+            bar.suspend(|| print_progress(&row("found", text)));
+        };
+
+        let run = AssertUnwindSafe(|| watch.run(&format!("seed {seed}"), &scenario, seed));
+        let report = catch_unwind(run).unwrap_or_else(|panic| {
+            print_found("panic");
+            resume_unwind(panic)
+        })?;
         if !report.expectations_hold {
-            bar.suspend(|| print_found(&report, seed, &args.replay_command(seed)));
+            print_found(FailureKind::of_check(&report).check());
         }
+        fuzzer.campaign().settings.add(&scenario, &report);
         Some(report)
     };
 
@@ -49,7 +57,7 @@ pub fn search(args: &Args, scenario: Option<&ScenarioFile>, watch: &Watch) -> Ca
         }
         let mut campaign = fuzzer.campaign();
         // Missed faults can be added up only if all seeds run the same scenario.
-        if scenario.is_some() {
+        if source.file().is_some() {
             campaign.add_missed_faults(report);
         }
         bar.inc(1);
@@ -69,11 +77,6 @@ fn seeds_bar(args: &Args, shard: Shard) -> ProgressBar {
     }
     let total = shard.count(&args.seeds());
     progress_bar(Some(total), "{bar:30} {pos}/{len} seeds, {msg}, {eta} left")
-}
-
-fn print_found(report: &Report, seed: u64, replay: &str) {
-    let kind = FailureKind::of_check(report);
-    print_progress(&row("found", format!("seed {seed} ({}): {replay}", kind.check())));
 }
 
 fn progress(campaign: &Campaign, took: Duration) -> String {

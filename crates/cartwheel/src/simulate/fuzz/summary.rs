@@ -16,15 +16,12 @@ use crate::simulate::watch;
 /// How many missed faults are listed without `--details`.
 const MISSED_MAX: usize = 2;
 
-fn headline(args: &Args, findings: &Findings<'_>) -> String {
+fn headline(findings: &Findings<'_>) -> String {
     if let Some(reason) = findings.nothing_checked() {
-        return reason.into();
+        return reason;
     }
 
-    let name = match args.scenario.path() {
-        Some(path) => format!("{}{}", path.display(), args.settings.options()),
-        None => args.swarm.name().into(),
-    };
+    let name = &findings.subject;
     let seeds = plural(findings.campaign.seeds, "seed", "seeds");
     match &findings.failures[..] {
         [] => format!("no failure in {seeds} of {name}"),
@@ -43,9 +40,9 @@ fn headline(args: &Args, findings: &Findings<'_>) -> String {
 }
 
 pub fn print_result(args: &Args, findings: &Findings<'_>) {
-    print_row("result", headline(args, findings));
-    if !findings.campaign.oracles_off.is_empty() {
-        print_row("oracles off", findings.campaign.oracles_off.join(", "));
+    print_row("result", headline(findings));
+    for (label, text) in findings.limits() {
+        print_row(label, text);
     }
 
     if let Some(first) = findings.failures.first()

@@ -5,19 +5,23 @@
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use cartwheel_sim::cause::Cause;
 use cartwheel_sim::fuzz::Campaign;
+use cartwheel_sim::shrink::ShrunkRun;
+use cartwheel_sim::text::row;
 use cartwheel_sim::triage::FailureKind;
-use cartwheel_sim::{Report, ScenarioFile, parallel};
+use cartwheel_sim::{Report, ScenarioFile, page, parallel};
 
 use super::Args;
 use super::findings::{Failure, Group, Recurrence, Retest};
 use crate::common::files;
-use crate::common::output::progress_bar;
-use crate::simulate::arguments::{flaw_option, threads};
+use crate::common::output::{print_progress, progress_bar};
+use crate::simulate::arguments::{Source, flaw_option, threads};
+use crate::simulate::record::write_file;
 use crate::simulate::rerun;
 use crate::simulate::shrink::{self, shrink_within};
 use crate::simulate::watch::{self, Watch};
@@ -31,17 +35,20 @@ const RETEST_SEEDS_RARE: u64 = 1_000;
 
 pub struct Triage<'a> {
     args: &'a Args,
-    scenario: Option<&'a ScenarioFile>,
+    source: &'a Source<'a>,
     campaign: &'a Campaign,
+    /// The shrunk run of the first failure.
+    first_shrunk: Option<ShrunkRun>,
     shrink_left: Duration,
     triage_left: Duration,
 }
 
 impl<'a> Triage<'a> {
-    pub fn new(args: &'a Args, scenario: Option<&'a ScenarioFile>, campaign: &'a Campaign) -> Self {
+    pub fn new(args: &'a Args, source: &'a Source<'a>, campaign: &'a Campaign) -> Self {
         Self {
             args,
-            scenario,
+            source,
+            first_shrunk: None,
             campaign,
             shrink_left: args.shrink,
             triage_left: args.triage,
@@ -104,9 +111,34 @@ impl<'a> Triage<'a> {
         let retest = self.retest(&scenario, report, group.recurrence);
         self.triage_left = self.triage_left.saturating_sub(began.elapsed());
 
+        if group.members[0] == 0 {
+            self.first_shrunk = shrunk.map(|shrunk| shrunk.run);
+        }
         group.is_examined = true;
         failure.shrunk = written?;
         group.retest = Some(retest?);
+        Ok(())
+    }
+
+    /// Writes the page of the campaign's `first` failure, if it has one.
+    pub fn write_page(&self, path: &Path, first: Option<&Failure<'_>>) -> Result<()> {
+        let Some(failure) = first.filter(|_| watch::signal().is_none()) else {
+            print_progress(&row(
+                "report",
+                "not written; `cartwheel sim run --report` shows any one seed",
+            ));
+            return Ok(());
+        };
+
+        let (scenario, seed) = match &self.first_shrunk {
+            Some(shrunk) => (shrunk.scenario.clone(), shrunk.report.seed),
+            None => (self.scenario_of(failure.report.seed), failure.report.seed),
+        };
+        let (report, recording) = scenario.run_recorded(seed);
+        write_file(path, |out| {
+            page::write_run(&scenario, &report, failure.why.as_ref(), &recording, out)
+        })?;
+        print_progress(&row("report", path.display()));
         Ok(())
     }
 
@@ -129,7 +161,7 @@ impl<'a> Triage<'a> {
     }
 
     fn scenario_of(&self, seed: u64) -> ScenarioFile {
-        self.args.scenario_of_seed(self.scenario, seed)
+        self.args.scenario_of_seed(self.source, seed)
     }
 
     /// Measures how often the failure recurs. Returns `None` if no other seed finishes within `time`.

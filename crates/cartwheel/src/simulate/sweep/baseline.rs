@@ -59,6 +59,10 @@ impl Baseline {
         }
     }
 
+    pub fn has_run(&self) -> bool {
+        !self.known.lock().is_empty()
+    }
+
     pub fn check(&self) -> Result<()> {
         self.error.get().map_or(Ok(()), |error| Err(anyhow!("{error}")))
     }

@@ -14,7 +14,7 @@ use super::label::{self, Label};
 use super::plan::{BASELINE, CODE};
 use super::plot::PlotArgs;
 use super::samples::Samples;
-use super::statistics::Estimate;
+use super::statistics::{Estimate, Nature};
 use super::summary::missing_values;
 use crate::common::output::print_line;
 use crate::common::table::Table;
@@ -37,6 +37,8 @@ pub struct ComparisonArgs {
     /// Column to compare and plot, such as get_p99_us, or a ratio, such as stale_reads/gets_succeeded (can be
     /// repeated).
     ///
+    /// any_NAME, such as any_lost_writes, is the share of runs in which the column NAME is above 0.
+    ///
     /// By default, the summary compares availability, stale reads and p99 latency, and the plot shows
     /// availability.
     #[arg(long, value_name = "NAME[/NAME]", value_delimiter = ',')]
@@ -47,11 +49,13 @@ pub struct ComparisonArgs {
 
 /// A column, or the ratio of two.
 pub struct Quantity<'a> {
-    name: &'a str,
+    pub name: &'a str,
     heading: String,
     column: usize,
     divisor: Option<usize>,
+    /// The factor that converts a value to the unit of `heading`.
     factor: f64,
+    nature: Nature,
 }
 
 /// The runs of each combination of settings, in order.
@@ -91,13 +95,14 @@ impl ComparisonArgs {
 
         if !self.column.is_empty() {
             let means = combinations.table(&combinations.runs, &quantities, |runs, quantity| {
-                Some(quantity.estimate(runs)?.to_string())
+                Some(quantity.estimate(runs)?.scaled(quantity.factor).to_string())
             });
             print_line(&format!(
                 "\nmeans over the seeds, with 95 % confidence intervals:\n{means}"
             ));
             let names = self.column.iter().flat_map(|name| name.split('/'));
-            print_rows(names.filter_map(|name| missing_values(frame, name)));
+            let columns = names.map(|name| column_behind(name, &frame.columns));
+            print_rows(columns.filter_map(|name| missing_values(frame, name)));
         }
 
         combinations.print_differences(&quantities);
@@ -106,12 +111,13 @@ impl ComparisonArgs {
 
     /// Draws the plot. `samples` is empty for a merged table.
     pub fn draw(&self, frame: &Frame, samples: &Samples, title: &str) -> Result<()> {
-        self.plot.draw(
-            frame,
-            &self.quantities(frame, &USUAL_COLUMNS[..1])?,
-            samples,
-            title,
-        )
+        let usual = if self.plot.is_over_time() {
+            &[]
+        } else {
+            &USUAL_COLUMNS[..1]
+        };
+        self.plot
+            .draw(frame, &self.quantities(frame, usual)?, samples, title)
     }
 
     fn quantities<'a>(&'a self, frame: &Frame, usual: &[&'a str]) -> Result<Vec<Quantity<'a>>> {
@@ -119,11 +125,12 @@ impl ComparisonArgs {
             return Ok(usual
                 .iter()
                 .filter_map(|name| Quantity::find("--column", name, &frame.columns).ok())
+                .map(|quantity| quantity.in_table(frame))
                 .collect());
         }
         self.column
             .iter()
-            .map(|name| Quantity::find("--column", name, &frame.columns))
+            .map(|name| Ok(Quantity::find("--column", name, &frame.columns)?.in_table(frame)))
             .collect()
     }
 }
@@ -136,13 +143,34 @@ impl<'a> Quantity<'a> {
             None => (name, None),
         };
         let position = |name| numeric_position(option, name, columns);
+        let stored = if divisor.is_none() {
+            column_behind(column, columns)
+        } else {
+            column
+        };
+        let index = position(stored)?;
+        let is_event = stored != column || (divisor.is_none() && columns[index].kind == Kind::Bool);
         Ok(Self {
             name,
             heading: name.to_owned(),
             factor: 1.0,
-            column: position(column)?,
+            nature: if is_event { Nature::Event } else { Nature::Amount },
+            column: index,
             divisor: divisor.map(position).transpose()?,
         })
+    }
+
+    /// Finds out from the values in `frame` whether the quantity is a share.
+    fn in_table(mut self, frame: &Frame) -> Self {
+        let largest = frame
+            .rows
+            .iter()
+            .filter_map(|run| self.value(run))
+            .fold(0.0, f64::max);
+        if self.nature == Nature::Amount && largest <= 1.0 && self.label(largest).is_percentage() {
+            self.nature = Nature::Share;
+        }
+        self
     }
 
     pub fn label(&self, largest: f64) -> Label {
@@ -160,23 +188,37 @@ impl<'a> Quantity<'a> {
             Some(index) => number(index)?,
             None => 1.0,
         };
-        let value = self.factor * number(self.column)? / divisor;
-        value.is_finite().then_some(value)
+        let value = number(self.column)? / divisor;
+        match self.nature {
+            Nature::Event => Some(f64::from(value > 0.0)),
+            Nature::Amount | Nature::Share => value.is_finite().then_some(value),
+        }
     }
 
     pub fn estimate(&self, runs: &[Vec<Cell>]) -> Option<Estimate> {
-        Estimate::of(runs.iter().filter_map(|run| self.value(run)))
+        Estimate::of(
+            self.nature,
+            &Vec::from_iter(runs.iter().filter_map(|run| self.value(run))),
+        )
     }
 
     /// Estimates the difference between `runs` and `others`, pairing the runs that have the same seed.
     fn difference(&self, runs: &[Vec<Cell>], others: &[Vec<Cell>], seed_column: usize) -> Option<Estimate> {
         let by_seed = |run: &Vec<Cell>| Some((run[seed_column].as_i64()?, self.value(run)?));
         let others: BTreeMap<i64, f64> = others.iter().filter_map(by_seed).collect();
-        Estimate::of(
-            runs.iter()
-                .filter_map(by_seed)
-                .filter_map(|(seed, value)| Some(value - others.get(&seed)?)),
-        )
+        let pairs = runs
+            .iter()
+            .filter_map(by_seed)
+            .filter_map(|(seed, value)| Some((value, *others.get(&seed)?)));
+        Estimate::of_difference(self.nature, &Vec::from_iter(pairs))
+    }
+}
+
+/// Returns the column from which the quantity `name` is computed.
+fn column_behind<'a>(name: &'a str, columns: &[Column]) -> &'a str {
+    match name.strip_prefix("any_") {
+        Some(column) if columns.iter().all(|column| column.name != name) => column,
+        _ => name,
     }
 }
 
@@ -269,7 +311,7 @@ impl<'a> Combinations<'a> {
 
         let table = self.table(&compared, quantities, |runs, quantity| {
             let difference = quantity.difference(runs, self.reference(runs)?, self.settings.end)?;
-            Some(format!("{difference:+}"))
+            Some(format!("{:+}", difference.scaled(quantity.factor)))
         });
         let reference = match self.frame.position(CODE) {
             Some(_) => " the baseline".to_owned(),

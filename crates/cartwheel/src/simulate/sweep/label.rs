@@ -33,6 +33,8 @@ const RULES: &[(&str, &str, Unit)] = &[
         "requests that succeed at the first attempt",
         Share,
     ),
+    ("any_*", "runs with *", Share),
+    ("first_loss", "time of the first loss", Count),
     ("as_expected", "runs that go as expected", Share),
     ("simulated_s", "simulated time", Time(1.0)),
     ("converge", "time until the replicas agree", Count),
@@ -181,6 +183,16 @@ impl Label {
         }
     }
 
+    #[must_use]
+    pub fn per_second(self) -> Self {
+        let unit = format!("{} per second", self.unit).trim_start().to_owned();
+        Self { unit, ..self }
+    }
+
+    pub fn is_percentage(&self) -> bool {
+        self.unit.starts_with('%')
+    }
+
     /// Labels a ratio either as a rate, such as `kB per request`, or as a multiple of the divisor, such as
     /// `% of successful gets`. Two counts form a rate if their ratio exceeds 1 and the divisor is not a mean.
     fn of_ratio(column: &str, divisor: &str, largest: f64) -> Self {
@@ -236,13 +248,14 @@ impl fmt::Display for Label {
 /// converts to that unit. Like the summary, such tables use milliseconds and percentages.
 pub fn printed(name: &str, largest: f64) -> (&str, &'static str, f64) {
     if let Some(stem) = name.strip_suffix("_us")
+        && !name.starts_with("any_")
         && !name.contains('/')
     {
         return (stem, " ms", 1e-3);
     }
 
     let label = Label::of_quantity(name, largest);
-    if label.unit.starts_with('%') {
+    if label.is_percentage() {
         (name, " %", label.factor)
     } else {
         (name, "", 1.0)

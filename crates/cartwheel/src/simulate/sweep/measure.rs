@@ -19,6 +19,10 @@ pub const REPLAY: &str = "replay";
 
 pub const ORACLES_OFF: &str = "oracles_off";
 
+pub const UNREAD_SETTINGS: &str = "unread_settings";
+
+pub const FIRST_LOSS: &str = "first_loss_us";
+
 pub const SETTLE_NEEDED: &str = "settle_needed_us";
 
 pub struct Measure {
@@ -53,6 +57,12 @@ macro_rules! measured {
 /// Returns all measures, in the order of their columns. Newer columns come last, so that existing ones keep
 /// their positions, which is why related measures can be far apart.
 pub fn measures() -> Vec<Measure> {
+    let mut all = built_in_measures();
+    add_experiment_measures(&mut all);
+    all
+}
+
+fn built_in_measures() -> Vec<Measure> {
     let mut all = basic_measures();
     add_check_measures(&mut all);
     add_measurements(&mut all);
@@ -67,8 +77,7 @@ pub fn measures() -> Vec<Measure> {
         // Only the plan knows the command.
         Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
     ]);
-    all.extend(measured! { queued_visits: Int, clients: Int });
-    add_experiment_measures(&mut all);
+    all.extend(measured! { queued_visits: Int, clients: Int, first_loss_us: Int });
     all
 }
 
@@ -80,6 +89,35 @@ pub fn oracles_off_measure() -> Measure {
             names => names.join(" ").into(),
         }
     })
+}
+
+/// Only a sweep with a setting of `[experiment]` has this column.
+pub fn unread_settings_measure() -> Measure {
+    Measure::new(UNREAD_SETTINGS, Kind::Text, |report| {
+        match &report.measurements.unread_settings[..] {
+            [] => Cell::Null,
+            names => names.join(" ").into(),
+        }
+    })
+}
+
+/// Returns the measurement of changed code that `column` has, and which figure of it.
+pub fn own_figure(column: &str) -> Option<(&'static str, Statistic)> {
+    let built_in = built_in_measures();
+    let mut figures = experiment_figures().into_iter();
+    Some(
+        figures
+            .find(|(figure, _)| own_column(figure, &built_in) == column)?
+            .1,
+    )
+}
+
+fn own_column(figure: &str, others: &[Measure]) -> String {
+    if ["run", "seed"].contains(&figure) || others.iter().any(|measure| measure.column.name == figure) {
+        format!("own_{figure}")
+    } else {
+        figure.to_owned()
+    }
 }
 
 /// Returns the figures of changed code that have the name of another column, and so have got a prefix.
@@ -94,13 +132,7 @@ pub fn renamed_figures(measures: &[Measure]) -> Vec<String> {
 
 fn add_experiment_measures(all: &mut Vec<Measure>) {
     for (figure, (_, statistic)) in experiment_figures() {
-        let is_taken =
-            ["run", "seed"].contains(&&*figure) || all.iter().any(|measure| measure.column.name == figure);
-        let name = if is_taken {
-            format!("own_{figure}")
-        } else {
-            figure.clone()
-        };
+        let name = own_column(&figure, all);
         let kind = if statistic == Statistic::Mean {
             Kind::Float
         } else {

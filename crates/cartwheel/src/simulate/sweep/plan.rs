@@ -6,11 +6,16 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::report::SettingsCoverage;
 use cartwheel_sim::scenario::Span;
+use parking_lot::Mutex;
 
 use super::SweepArgs;
 use super::baseline::Baseline;
-use super::measure::{Measure, REPLAY, measures, oracles_off_measure, renamed_figures};
+use super::grid::Grid;
+use super::measure::{
+    Measure, REPLAY, measures, oracles_off_measure, renamed_figures, unread_settings_measure,
+};
 use super::samples::Samples;
 use super::vary::VariedSetting;
 use crate::common::files::directory;
@@ -19,8 +24,6 @@ use crate::simulate::data_file::frame::{Cell, Column, Kind, Metadata, RUN, count
 use crate::simulate::scenario;
 use crate::simulate::scenario::RequestFiles;
 use crate::simulate::watch::Watch;
-
-const COMBINATIONS_MAX: usize = 100_000;
 
 const DOWN_MAX: &str = "nemesis.down_max";
 const LOSSES_MAX: &str = "nemesis.losses_max";
@@ -35,6 +38,8 @@ pub const BASELINE: &str = "baseline";
 /// All runs of a sweep: every combination of values with every seed. The first setting varies slowest.
 /// Multiple files count as the last setting.
 pub struct Plan {
+    grid: Grid,
+    coverage: Mutex<Coverage>,
     variants: Vec<Variant>,
     paths: Vec<PathBuf>,
     seeds: Range<u64>,
@@ -43,6 +48,14 @@ pub struct Plan {
     pub runs: u64,
     pub columns: Vec<Column>,
     pub metadata: Metadata,
+}
+
+/// What the finished runs of this build have tested.
+#[derive(Default)]
+struct Coverage {
+    /// Whether any had something to do, or `None` before the first.
+    has_work: Option<bool>,
+    settings: SettingsCoverage,
 }
 
 /// One file with one combination of values.
@@ -63,8 +76,8 @@ impl Plan {
     /// later.
     pub fn new(paths: &[PathBuf], args: &SweepArgs) -> Result<Self> {
         let seeds = args.seeds.clone();
-        let varied = &[&args.vary[..], &args.with].concat();
-        check_varied(varied, &args.with)?;
+        let grid = Grid::new(&args.grid)?;
+        let varied = &grid.settings;
         if i64::try_from(seeds.end).is_err() {
             bail!("--seeds: {} is too large; the limit is {}", seeds.end, i64::MAX);
         }
@@ -74,7 +87,7 @@ impl Plan {
             .map(|path| File::read(path))
             .collect::<Result<Vec<_>, _>>()?;
         let file_labels = file_labels(paths)?;
-        let mut variants = load_variants(args, varied, &mut files, &file_labels)?;
+        let mut variants = load_variants(args, &grid, &mut files, &file_labels)?;
         if !varied.iter().any(|vary| BUDGET_KEYS.contains(&&*vary.path())) {
             share_budget(&mut variants);
         }
@@ -91,6 +104,12 @@ impl Plan {
         {
             measures.push(oracles_off_measure());
         }
+        if variants
+            .iter()
+            .any(|variant| !variant.scenario.experiment.is_empty())
+        {
+            measures.push(unread_settings_measure());
+        }
         let mut labels = Vec::from_iter((!file_labels.is_empty()).then_some(SCENARIO));
         if args.baseline.is_some() {
             variants = variants.into_iter().flat_map(with_baseline).collect();
@@ -98,9 +117,11 @@ impl Plan {
         }
 
         let runs = (variants.len() as u64).saturating_mul(seeds.end - seeds.start);
-        let metadata = metadata(&files, args, runs);
+        let metadata = metadata(&files, args, &grid, runs);
         let columns = columns(varied, &labels, &measures);
         Ok(Self {
+            grid,
+            coverage: Mutex::default(),
             variants,
             paths: paths.to_vec(),
             seeds,
@@ -112,9 +133,22 @@ impl Plan {
         })
     }
 
+    /// Explains why the finished runs show nothing, if they do not.
+    pub fn gap(&self) -> Option<String> {
+        let coverage = self.coverage.lock();
+        match coverage.has_work {
+            None if self.baseline.as_ref().is_some_and(Baseline::has_run) => None,
+            None => Some("nothing was tested: this --shard contains none of the runs".into()),
+            Some(false) => {
+                Some("nothing was tested: no run had a request; raise `duration` or the load".into())
+            }
+            Some(true) => coverage.settings.gap(),
+        }
+    }
+
     /// Returns the number of values of each setting.
-    pub fn dimensions(&self, varied: &[VariedSetting]) -> Vec<usize> {
-        let mut dimensions: Vec<usize> = varied.iter().map(|setting| setting.values.len()).collect();
+    pub fn dimensions(&self) -> Vec<usize> {
+        let mut dimensions = self.grid.sizes.clone();
         let files = self.paths.len();
         if files > 1 {
             dimensions.push(files);
@@ -158,10 +192,15 @@ impl Plan {
         }
 
         let name = format!("run {run} (seed {seed})");
-        let mut report = samples.collect(run, scenario, |on_operation| {
-            watch.run_observed(&name, scenario, seed, on_operation)
+        let mut report = samples.collect(run, scenario, |observers| {
+            watch.run_observed(&name, scenario, seed, observers)
         })?;
         scenario.diagnose_settle(&mut report);
+
+        let mut coverage = self.coverage.lock();
+        *coverage.has_work.get_or_insert(false) |= !report.measurements.is_idle;
+        coverage.settings.add(scenario, &report);
+        drop(coverage);
 
         row.extend(self.measures.iter().map(|measure| {
             match &*measure.column.name {
@@ -200,17 +239,16 @@ fn with_baseline(mut changed: Variant) -> [Variant; 2] {
 /// Loads the valid combinations, and names the others. A value that is valid in no combination is an error.
 fn load_variants(
     args: &SweepArgs,
-    varied: &[VariedSetting],
+    grid: &Grid,
     files: &mut [File<'_>],
     file_labels: &[String],
 ) -> Result<Vec<Variant>> {
+    let varied = &grid.settings;
     let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
     let mut variants = Vec::new();
     let mut invalid = Vec::new();
     let mut valid_choices = BTreeSet::new();
-    for mut combination in combinations(&args.vary)? {
-        // Each `--with` follows the first `--vary`.
-        combination.resize(varied.len(), combination.first().copied().unwrap_or(0));
+    for combination in grid.combinations()? {
         let mut chosen = args.settings.clone();
         let mut values = Vec::new();
         for (setting, &choice) in combination.iter().enumerate() {
@@ -249,55 +287,6 @@ fn load_variants(
         print_progress(&format!("skipped       {error}"));
     }
     Ok(variants)
-}
-
-/// Checks that the varied settings do not conflict. `followers` are those among them that `--with` gave.
-fn check_varied(varied: &[VariedSetting], followers: &[VariedSetting]) -> Result<()> {
-    for follower in followers {
-        if follower.values.len() != varied[0].values.len() {
-            bail!(
-                "--with {}: it needs as many values as the first --vary",
-                follower.path()
-            );
-        }
-    }
-
-    for (index, setting) in varied[..varied.len() - followers.len()].iter().enumerate() {
-        let followers = if index == 0 { followers } else { &[] };
-        let mut seen = BTreeSet::new();
-        for choice in 0..setting.values.len() {
-            let values = followers
-                .iter()
-                .chain([setting])
-                .map(|setting| setting.values[choice].to_string());
-            if !seen.insert(Vec::from_iter(values)) {
-                let what = if followers.is_empty() {
-                    "value"
-                } else {
-                    "combination with --with"
-                };
-                bail!("--vary {}: a {what} occurs twice", setting.path());
-            }
-        }
-    }
-
-    for (index, setting) in varied.iter().enumerate() {
-        let path = setting.path();
-        if varied[..index].iter().any(|earlier| earlier.path() == path) {
-            bail!("--vary {path}: specified twice");
-        }
-    }
-
-    for (index, whole) in varied.iter().enumerate() {
-        if let Some(part) = varied[..index].iter().find(|earlier| whole.contains(earlier)) {
-            bail!(
-                "--vary {}: it would overwrite {}; specify it first",
-                whole.path(),
-                part.path()
-            );
-        }
-    }
-    Ok(())
 }
 
 /// Gives clusters of one size the largest of their fault budgets, which depend on W. Otherwise a setting
@@ -408,15 +397,13 @@ fn columns(varied: &[VariedSetting], labels: &[&str], measures: &[Measure]) -> V
 
 /// Builds the metadata. It is independent of shard and machine, so that a merged table equals one from a
 /// single machine.
-fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
+fn metadata(files: &[File<'_>], args: &SweepArgs, grid: &Grid, rows: u64) -> Metadata {
     let Range { start, end } = args.seeds;
     let names: String = files
         .iter()
         .map(|file| format!(" {}", quoted(file.path.file_name().unwrap_or_default())))
         .collect();
-    let mut varied = args.settings.options();
-    varied.extend(args.vary.iter().map(|vary| format!(" --vary {vary}")));
-    varied.extend(args.with.iter().map(|vary| format!(" --with {vary}")));
+    let mut varied = args.settings.options() + &grid.options();
     if let Some(binary) = &args.baseline {
         varied += &format!(" --baseline {}", quoted(binary.file_name().unwrap_or_default()));
     }
@@ -443,45 +430,4 @@ fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
         }
     }
     metadata
-}
-
-/// Returns all combinations of values. Each contains the index of a value for each setting.
-fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>> {
-    let mut all = vec![Vec::new()];
-    for vary in varied {
-        let values = vary.values.len();
-        if all.len().saturating_mul(values) > COMBINATIONS_MAX {
-            bail!("--vary: too many combinations; the limit is {COMBINATIONS_MAX}");
-        }
-
-        let mut extended = Vec::new();
-        for combination in &all {
-            for index in 0..values {
-                extended.push([&combination[..], &[index]].concat());
-            }
-        }
-        all = extended;
-    }
-    Ok(all)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_first_setting_varies_slowest() {
-        let varied: Vec<VariedSetting> = ["r=1,2", "w=1,2,3"]
-            .iter()
-            .map(|text| text.parse().unwrap())
-            .collect();
-        let all = combinations(&varied).unwrap();
-        assert_eq!(all, [[0, 0], [0, 1], [0, 2], [1, 0], [1, 1], [1, 2]]);
-        assert_eq!(combinations(&[]).unwrap(), [[0_usize; 0]]);
-        let many: Vec<VariedSetting> = ["r=0..100000", "w=0..2"]
-            .iter()
-            .map(|text| text.parse().unwrap())
-            .collect();
-        assert!(combinations(&many).is_err());
-    }
 }

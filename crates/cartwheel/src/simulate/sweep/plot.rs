@@ -7,15 +7,14 @@ use anyhow::{Context, Result, anyhow, bail};
 use cartwheel_plot::{COLOURS, Figure, Panel, Point, Scale, Series, Style};
 use cartwheel_sim::scenario::Span;
 
-use super::categories;
 use super::comparison::{Combinations, Quantity};
 use super::label::Label;
 use super::samples::{REQUEST_QUANTITIES, Samples};
 use super::statistics::Estimate;
+use super::{categories, over_time};
 use crate::common::files;
 use crate::common::output::print_progress;
 use crate::simulate::data_file::frame::{Cell, Column, Frame, text};
-use crate::simulate::timeline::{self, Line};
 
 #[derive(clap::Args)]
 pub struct PlotArgs {
@@ -31,6 +30,9 @@ pub struct PlotArgs {
     cdf: Vec<String>,
     /// Plot successful requests, their latency and the faults over time instead, for the first seed of each
     /// combination.
+    ///
+    /// Each --column adds a panel: a count as a rate, a latency, a ratio, or a measurement of changed code.
+    /// any_lost_writes shows the share of all runs that have lost a write so far.
     #[arg(long, requires = "plot", conflicts_with_all = ["cdf", "log"])]
     over_time: bool,
     /// Use a log scale for these axes. For a distribution, y stretches the tail so that 90 %, 99 % and 99.9 %
@@ -61,6 +63,10 @@ impl PlotArgs {
         } else {
             PlotKind::Distributions
         }
+    }
+
+    pub fn is_over_time(&self) -> bool {
+        self.over_time
     }
 
     /// Validates the options before any runs. `dimensions` holds the number of values of each setting.
@@ -138,7 +144,7 @@ impl PlotArgs {
                     .map(|name| self.distributions(&combinations, name, samples))
                     .collect::<Result<_>>()?,
             },
-            PlotKind::OverTime => over_time(&combinations, samples, title),
+            PlotKind::OverTime => over_time::figure(&combinations, quantities, samples, title),
         };
 
         for panel in &mut figure.panels {
@@ -168,10 +174,7 @@ impl PlotArgs {
         }
 
         // NaN leaves a gap in the plot, and `f64::max` ignores it.
-        let unknown = Estimate {
-            mean: f64::NAN,
-            margin: None,
-        };
+        let unknown = Estimate::exact(f64::NAN);
         let estimates: Vec<_> = combinations
             .runs
             .iter()
@@ -181,7 +184,7 @@ impl PlotArgs {
         let points = places.into_iter().zip(estimates).map(|(x, estimate)| Point {
             x,
             y: estimate.mean * y_label.factor,
-            margin: estimate.margin.unwrap_or(0.0) * y_label.factor,
+            error_bar: estimate.scaled(y_label.factor).bounds(),
         });
 
         // A line would suggest that there are values between the names.
@@ -311,7 +314,7 @@ impl Combinations<'_> {
     }
 
     /// Describes the values that each combination has in these columns, such as `hint interval: 200 ms`.
-    fn legend(&self, columns: impl Iterator<Item = usize>) -> Vec<String> {
+    pub fn legend(&self, columns: impl Iterator<Item = usize>) -> Vec<String> {
         let mut parts = vec![Vec::new(); self.runs.len()];
         for index in columns {
             let column = &self.frame.columns[index].name;
@@ -367,17 +370,6 @@ impl Combinations<'_> {
     }
 }
 
-fn over_time(combinations: &Combinations<'_>, samples: &Samples, title: &str) -> Figure {
-    let first_runs = samples.first_runs();
-    let names = combinations.legend(combinations.settings.clone());
-    let lines = names.iter().zip(&first_runs).map(|(name, run)| Line {
-        name,
-        report: &run.report,
-        timeline: &run.timeline,
-    });
-    timeline::figure(title, &Vec::from_iter(lines))
-}
-
 fn is_per_request(name: &str) -> bool {
     REQUEST_QUANTITIES.iter().any(|quantity| quantity.name == name)
 }
@@ -399,7 +391,7 @@ fn drop_points_off_scale(panel: &mut Panel) {
             *point = Point {
                 x: f64::NAN,
                 y: f64::NAN,
-                margin: 0.0,
+                error_bar: None,
             };
             has_dropped = true;
         }

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use cartwheel_sim::scenario::Span;
-use cartwheel_sim::{OperationRow, Report, ScenarioFile};
+use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile};
 use hdrhistogram::Histogram;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::intervals::{CountIntervals, Course, RequestIntervals};
 use crate::simulate::timeline::Timeline;
 
 /// Gives the histograms a precision of 0.1 %, which is less than a pixel.
@@ -57,6 +58,16 @@ pub struct FirstRun {
     number: u64,
     pub report: Report,
     pub timeline: Timeline,
+    requests: RequestIntervals,
+    counts: CountIntervals,
+}
+
+impl FirstRun {
+    /// Returns `None` if `column` has only one value for the whole run.
+    pub fn course(&self, column: &str) -> Option<Course> {
+        let of_requests = self.requests.course(column);
+        of_requests.or_else(|| self.counts.course(column, &self.report))
+    }
 }
 
 impl Samples {
@@ -78,21 +89,27 @@ impl Samples {
         self.longest.is_some() || !self.quantities.is_empty()
     }
 
-    /// Calls `simulate` for run number `run`, passing an observer if one is needed.
+    /// Calls `simulate` for run number `run`, with the observers that are needed.
     pub fn collect(
         &self,
         run: u64,
         scenario: &ScenarioFile,
-        simulate: impl FnOnce(Option<&mut dyn FnMut(&OperationRow<'_>)>) -> Option<Report>,
+        simulate: impl FnOnce(Observers<'_>) -> Option<Report>,
     ) -> Option<Report> {
         let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("the precision is valid");
         let mut histograms: Vec<Histogram<u64>> = self.quantities.iter().map(|_| empty()).collect();
         let mut timeline = self
             .longest
             .map(|longest| Timeline::new(scenario.duration, longest));
+        let ticks = timeline.as_ref().map(|timeline| timeline.ticks);
+        let mut requests = ticks.map(RequestIntervals::new);
+        let mut counts = ticks.map(CountIntervals::new);
+
+        let mut on_totals = |totals| counts.as_mut().map_or(u64::MAX, |counts| counts.record(totals));
         let mut record = |row: &OperationRow<'_>| {
-            if let Some(timeline) = &mut timeline {
+            if let Some((timeline, requests)) = timeline.as_mut().zip(requests.as_mut()) {
                 timeline.record(row);
+                requests.record(row);
             }
             for (quantity, histogram) in self.quantities.iter().zip(&mut histograms) {
                 if row.outcome == "ok"
@@ -102,7 +119,10 @@ impl Samples {
                 }
             }
         };
-        let report = simulate(self.needs_operations().then_some(&mut record))?;
+        let mut observers = Observers::default();
+        observers.on_operation = self.needs_operations().then_some(&mut record);
+        observers.on_totals = ticks.is_some().then_some(&mut on_totals);
+        let report = simulate(observers)?;
 
         let combination = run / self.runs_per_combination;
         let mut collected = self.collected();
@@ -114,13 +134,15 @@ impl Samples {
         }
 
         let earlier = collected.first_runs.get(&combination);
-        if let Some(timeline) = timeline
+        if let (Some(timeline), Some(requests), Some(counts)) = (timeline, requests, counts)
             && earlier.is_none_or(|first| run < first.number)
         {
             let first = FirstRun {
                 number: run,
                 report: report.clone(),
                 timeline,
+                requests,
+                counts,
             };
             collected.first_runs.insert(combination, first);
         }
@@ -148,8 +170,6 @@ impl Samples {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_sim::Observers;
-
     use super::*;
     use crate::simulate::timeline::{self, Line};
 
@@ -172,8 +192,8 @@ mod tests {
                 )
                 .parse()
                 .unwrap();
-                samples.collect(run, &scenario, |record| {
-                    let record = record?;
+                samples.collect(run, &scenario, |observers| {
+                    let record = observers.on_operation?;
                     let mut both = |row: &OperationRow<'_>| {
                         record(row);
                         rows.extend((row.outcome == "ok").then_some((row.end_us, row.latency_us)));

@@ -6,7 +6,7 @@ use cartwheel_sim::report::why_unmeasured;
 use cartwheel_sim::text::row;
 
 use super::comparison::Combinations;
-use super::measure::{MISSED_FAULTS, ORACLES_OFF, SETTLE_NEEDED};
+use super::measure::{MISSED_FAULTS, ORACLES_OFF, SETTLE_NEEDED, UNREAD_SETTINGS};
 use super::plan::{BASELINE, CODE};
 use crate::common::output::print_line;
 use crate::common::table::Table;
@@ -101,10 +101,41 @@ pub fn remarks(frame: &Frame) -> Vec<String> {
         lines.extend(missing_values(frame, name));
     }
 
-    if let Some(column) = frame.position(ORACLES_OFF) {
-        let cells = frame.rows.iter().filter_map(|row| row[column].as_str());
-        let names = BTreeSet::from_iter(cells.flat_map(str::split_whitespace));
-        lines.push(row("oracles off", Vec::from_iter(names).join(", ")));
+    lines.extend(oracles_off(frame).map(|names| row("oracles off", names)));
+    lines.extend(unread_settings(frame));
+    lines
+}
+
+pub fn oracles_off(frame: &Frame) -> Option<String> {
+    let column = frame.position(ORACLES_OFF)?;
+    let cells = frame.rows.iter().filter_map(|row| row[column].as_str());
+    let names = BTreeSet::from_iter(cells.flat_map(str::split_whitespace));
+    Some(Vec::from_iter(names).join(", "))
+}
+
+/// Returns a line for each combination that has runs in which a setting had no effect.
+fn unread_settings(frame: &Frame) -> Vec<String> {
+    let Some((combinations, column)) = Combinations::of(frame).zip(frame.position(UNREAD_SETTINGS)) else {
+        return Vec::new();
+    };
+
+    let mut lines = Vec::new();
+    for rows in &combinations.runs {
+        let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
+        for name in rows
+            .iter()
+            .filter_map(|row| row[column].as_str())
+            .flat_map(str::split_whitespace)
+        {
+            *runs.entry(name).or_default() += 1;
+        }
+        for (name, runs) in runs {
+            let settings = combinations.name(&rows[0]);
+            lines.push(row(
+                "never read",
+                format!("{name}, in {runs} of {} runs{settings}", rows.len()),
+            ));
+        }
     }
     lines
 }

@@ -399,6 +399,13 @@ fn value(text: &str) -> Result<Value, String> {
     let parsed = parsed.and_then(|mut table| table.remove("value"));
     match parsed {
         Some(value) => Ok(value),
+        // A shell removes the quotes in `["a","b"]`.
+        None if let Some(items) = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'))
+            && !items.contains('[') =>
+        {
+            let items = split(items).into_iter().map(|item| value(item.trim()));
+            items.collect::<Result<_, _>>().map(Value::Array)
+        }
         // Accept durations and words without the quotes that TOML requires.
         None if !text.contains(['"', '\'', '{', '}', '[', ']', '\n']) => Ok(Value::String(text.to_owned())),
         None => Err(format!(

@@ -4,6 +4,7 @@ use cartwheel_check::{CheckResult, Exemption, Guarantee};
 
 use super::{checks, row};
 use crate::explain::cause;
+use crate::report::experiment::describe_unread;
 use crate::report::failure::Failure;
 use crate::report::symptom::Symptom;
 use crate::report::{CONVERGE, NO_LOST_ACK, Report, Verdict};
@@ -47,6 +48,9 @@ pub(super) fn leading_check(report: &Report) -> Option<String> {
 
 /// Returns the most serious finding, or else the summary.
 pub fn headline(report: &Report) -> String {
+    if report.measurements.fails_for_unread_settings {
+        return describe_unread("the run never read", &report.measurements.unread_settings);
+    }
     if let Some(needed_us) = report.measurements.settle_needed_us {
         let seconds = needed_us.div_ceil(1_000_000);
         return format!(

@@ -2,15 +2,18 @@
 //!
 //! A fault only marks the keys that it hit. `Oracle::assess_losses` then finds out what is left of them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::WriteId;
+use cartwheel_check::{Operation, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 
 #[derive(Debug, Default)]
 pub struct DestroyedWrites {
     writes: BTreeSet<WriteId>,
+    /// When each of `writes` was destroyed.
+    times_ns: BTreeMap<WriteId, u64>,
+    pub first_loss_ns: Option<u64>,
     /// The keys that have lost copies since the last assessment.
     unassessed: Option<HitKeys>,
     /// The nodes that are about to quarantine their store. That is their own decision, not a fault.
@@ -59,8 +62,15 @@ impl DestroyedWrites {
         self.unassessed.take()
     }
 
-    pub fn insert(&mut self, write: WriteId) {
+    pub fn insert(&mut self, write: WriteId, at_ns: u64) {
         self.writes.insert(write);
+        self.times_ns.entry(write).or_insert(at_ns);
+    }
+
+    /// Dates a loss that the checker has found. A write that no fault destroyed counts from its acknowledgement.
+    pub fn on_lost(&mut self, write: &Operation) {
+        let at_ns = self.times_ns.get(&write.id).copied().unwrap_or(write.ended_ns);
+        self.first_loss_ns = Some(self.first_loss_ns.map_or(at_ns, |first| first.min(at_ns)));
     }
 
     pub fn writes(&self) -> &BTreeSet<WriteId> {
@@ -68,6 +78,7 @@ impl DestroyedWrites {
     }
 
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.times_ns.retain(|write, _| keep(write));
         self.writes.retain(keep);
     }
 }

@@ -30,7 +30,12 @@ impl ProgressOracle {
         let has_sent = requests > 0 || self.gets.has_success || self.writes.has_success;
         // Faults test the preloaded keys even if no client asks for them.
         let tests_stored_keys = scenario.preloaded_keys() > 0 && scenario.has_faults();
-        !has_sent && !tests_stored_keys && scenario.visit.is_empty() && scenario.demands_progress()
+        let tests_nodes_alone = scenario.has_no_clients() && scenario.has_faults();
+        !has_sent
+            && !tests_stored_keys
+            && !tests_nodes_alone
+            && scenario.visit.is_empty()
+            && scenario.demands_progress()
     }
 
     /// `gets` and `puts` are what the clients have counted.

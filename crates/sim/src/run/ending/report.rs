@@ -55,6 +55,8 @@ impl Simulator<'_> {
                 unused_fault_kinds: self.faults.log.unused_kinds(),
                 faults: self.faults.log.periods(self.scenario),
                 experiment: figures_of(&self.experiment),
+                unread_settings: self.experiment.unread_settings(),
+                first_loss_us: self.oracle.first_loss_ns().map(|ns| ns / 1_000),
                 oracles_off: self.scenario.oracles_off().to_vec(),
                 is_idle: self.host.is_none()
                     && self

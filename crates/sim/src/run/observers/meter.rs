@@ -83,6 +83,21 @@ impl Meter {
         self.counters.get(&counter).copied().unwrap_or(0)
     }
 
+    /// Returns the counters and the traffic so far, by the names of their columns in a sweep.
+    pub fn named_counts(&self) -> BTreeMap<String, u64> {
+        let mut counts = BTreeMap::from([
+            ("bytes_received".into(), self.bytes_received),
+            ("false_suspicions".into(), self.false_suspicions),
+        ]);
+        for counter in Counter::ALL {
+            counts.insert(counter.name().into(), self.count_of(*counter));
+        }
+        for (traffic, bytes) in Traffic::ALL.iter().zip(self.bytes) {
+            counts.insert(format!("bytes_{}", traffic.name()), bytes);
+        }
+        counts
+    }
+
     /// Returns the total of the events that bring a cluster closer to convergence.
     pub fn repairs(&self) -> u64 {
         let counters = [

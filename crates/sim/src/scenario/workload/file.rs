@@ -157,7 +157,7 @@ macro_rules! shared_keys {
 
             fn try_from(mut file: File) -> Result<Self, String> {
                 let of_kind = file.take_kind()?;
-                Ok(Self { $($key: file.$key,)* ..of_kind })
+                Ok(Self { $($key: file.$key,)* ..of_kind }.with_no_clients_as_no_load())
             }
         }
 
@@ -167,6 +167,21 @@ macro_rules! shared_keys {
             }
         }
     };
+}
+
+impl WorkloadSpec {
+    /// Turns `clients = 0` into one client without visits, which preloading needs.
+    fn with_no_clients_as_no_load(self) -> Self {
+        if self.clients > 0 || self.file.is_some() {
+            return self;
+        }
+        Self {
+            clients: 1,
+            arrivals: ArrivalSpec::Open { rate: 0.0 },
+            rate_changes: None,
+            ..self
+        }
+    }
 }
 
 const CLIENTS: u32 = 5;
