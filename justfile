@@ -101,7 +101,7 @@ drawn-drills seeds="0..100" words="" settings="":
 museum:
     cargo run --release -- museum
 
-# Run the shipped node under madsim: `just madsim --seeds 0..1000`, `--trace`, `--sabotage NAME` (docs/contribute/madsim.md).
+# Run the shipped node under madsim: `just madsim --seeds 0..1000`, `--trace`, `--sabotage NAME` (docs/contribute/testing.md).
 [group("simulate")]
 madsim *options:
     cd madsim && cargo run --locked -- {{options}}

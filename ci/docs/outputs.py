@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Compares each `text` block after `<!-- output of: COMMAND -->` with what the command prints.
 
-    ci/docs/outputs.py BINARY PAGE...
+    ci/docs/outputs.py BINARY [PAGE...]
 
-A block is an excerpt: its lines must be consecutive in the output, except where a line is `...`. Commands run in an
-empty directory with the files of the page's `cat > FILE <<EOF` commands.
+Without pages, it checks the README and all pages in docs/ that have such a comment.
+
+A block is an excerpt: its lines must be consecutive in the output, except where a line is `...`. Within a line, `...`
+stands for any text. Commands run in an empty directory with the files of the page's `cat > FILE <<EOF` commands.
 """
 
 import re
@@ -15,18 +17,23 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+ROOT = Path(__file__).resolve().parents[2]
+MARKER = "<!-- output of"
 QUOTE = re.compile(r"<!-- output of: cartwheel ([^\n]*) -->\s*```text\n(.*?)```", re.DOTALL)
 HEREDOC = re.compile(r"^cat > (\S+) <<EOF\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
 
 
 def is_excerpt(block: str, output: str) -> bool:
-    lines = (r"(?:.*\n)*" if line.strip() == "..." else re.escape(line) + "\n" for line in block.splitlines())
+    lines = (
+        r"(?:.*\n)*" if line.strip() == "..." else ".*".join(map(re.escape, line.split("..."))) + "\n"
+        for line in block.splitlines()
+    )
     return re.search("^" + "".join(lines), output, re.MULTILINE) is not None
 
 
 def differences(binary: Path, page: str) -> Iterator[str]:
     quotes = QUOTE.findall(page)
-    if not quotes or len(quotes) != page.count("<!-- output of"):
+    if not quotes or len(quotes) != page.count(MARKER):
         yield "expected `output of` comments, each with a `cartwheel` command and followed by a text block"
     with tempfile.TemporaryDirectory() as folder:
         for name, text in HEREDOC.findall(page):
@@ -41,9 +48,11 @@ def differences(binary: Path, page: str) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 3:
+    if len(sys.argv) < 2:
         sys.exit(__doc__)
     binary, *pages = map(Path, sys.argv[1:])
+    if not pages:
+        pages = [page for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))] if MARKER in page.read_text()]
     found = [f"{page}: {text}" for page in pages for text in differences(binary.resolve(), page.read_text())]
     if found:
         sys.exit("\n".join(found))

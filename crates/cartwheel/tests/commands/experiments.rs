@@ -117,3 +117,102 @@ fn a_build_does_not_differ_from_itself_as_a_baseline() {
     let (status, text) = run(SMALL, &format!("{line} ./missing"));
     assert!(status == 2 && text.contains("cannot run it"), "{text}");
 }
+
+const LOSS: &str = "duration = '600ms'
+    cluster = { nodes = 3, n = 1, r = 1, w = 1, partitions = 4 }
+    workload.registers = { keys = 20, rate = 60, read = 0 }
+    fault.wipe_disk = { at = '500ms', lasts = '50ms', node = 1 }";
+
+#[test]
+fn the_swarm_takes_the_settings_of_a_fork_and_each_output_names_the_oracles_that_are_off() {
+    let off = "--set oracles_off=[QuorumTruth,Regular]";
+    let (status, text) = run(
+        "",
+        &format!("fuzz --seeds 1..2 {off} --junit /dev/stdout --github"),
+    );
+    assert_eq!(status, 0, "{text}");
+    for expected in [
+        "oracles off QuorumTruth, Regular",
+        r#"name="oracles_off" value="QuorumTruth Regular""#,
+        "::notice title=cartwheel fuzz::oracles off: QuorumTruth, Regular",
+    ] {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+
+    // This shard has no seed to run.
+    let (_, text) = run("", &format!("fuzz --seeds 1 --shard 2/2 {off} --json"));
+    assert!(
+        text.contains(r#""oracles_off": [ "QuorumTruth", "Regular" ]"#),
+        "{text}"
+    );
+
+    let (_, text) = run("", &format!("sim swarm --seed 1 {off} --show"));
+    assert!(
+        text.contains(r#"oracles_off = ["QuorumTruth", "Regular"]"#),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_swarm_refuses_a_setting_that_it_draws_or_that_no_code_reads() {
+    for command in ["fuzz", "shrink", "sim swarm --seed 1"] {
+        for setting in ["w=1", "spare_copy=1", "experiment.phi=2", "oracles_off=[Kept]"] {
+            let (status, text) = run("", &format!("{command} --set {setting}"));
+            assert_eq!(status, 2, "{command} {setting}: {text}");
+        }
+    }
+}
+
+#[test]
+fn a_failure_keeps_the_settings_of_a_fork_and_can_be_written_as_a_page() {
+    let line = "fuzz s.toml --seeds 1 --set oracles_off=[Regular] --shrink 1ms --triage 0s";
+    let (status, text) = run(LOSS, &format!("{line} --json --report /dev/stdout"));
+    assert_eq!(status, 1, "{text}");
+    for expected in [
+        "cartwheel sim run s.toml --set 'expect.oracles_off=[Regular]' --seed 0",
+        "# Oracles off: Regular.",
+        "</html>",
+    ] {
+        assert!(text.contains(expected), "{expected}");
+    }
+}
+
+#[test]
+fn a_sweep_that_tested_nothing_fails() {
+    for options in ["--seeds 1 --shard 2/2", "--seeds 2 --vary duration=1us,2us"] {
+        let (status, text) = run(SMALL, &format!("sweep s.toml {options}"));
+        assert!(status == 1 && text.contains("nothing was tested"), "{text}");
+    }
+    assert_eq!(run(SMALL, "sweep s.toml --seeds 1 --set clients=0").0, 1);
+}
+
+#[test]
+fn gossip_can_be_studied_without_clients() {
+    let scenario =
+        format!("{SMALL}fault.set_props = {{ at = '100ms', node = 1, bucket = 0, node_confirms = 1 }}");
+    for setting in ["clients=0", "rate=0"] {
+        let (status, text) = run(
+            &scenario,
+            &format!("sweep s.toml --seeds 1 --set {setting} --json"),
+        );
+        assert_eq!(status, 0, "{text}");
+        let row: serde_json::Value = serde_json::from_str(&text[..=text.rfind('}').unwrap()]).unwrap();
+        assert_eq!(
+            (&row["verdict"], &row["operations"]),
+            (&"green".into(), &0.into())
+        );
+        assert!(row["spread_us"].as_u64() > Some(0), "{text}");
+    }
+}
+
+#[test]
+fn the_share_of_runs_that_lose_data_has_an_interval_and_a_time() {
+    let line = "sweep s.toml --seeds 2 --column any_lost_writes,first_loss_us --over-time --plot a.svg";
+    let (status, text) = run(LOSS, line);
+    assert_eq!(status, 0, "{text}");
+    assert!(text.contains("100 (34 to 100) 500 ± 0"), "{text}");
+    assert!(
+        text.contains("omits first_loss_us") && !text.contains("omits any"),
+        "{text}"
+    );
+}

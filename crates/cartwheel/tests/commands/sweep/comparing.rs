@@ -147,3 +147,31 @@ fn a_plot_can_show_distributions_or_runs_over_time() {
         "{error}"
     );
 }
+
+#[test]
+fn a_plot_over_time_has_a_panel_for_each_column() {
+    let columns = "bytes_puts,stale_reads/gets_succeeded,get_p50_us";
+    let plot = plot_of(&["small.toml", "--over-time", "--column", columns]);
+    for title in [
+        "traffic for puts (",
+        "stale reads (% of successful gets)",
+        "median of gets (ms)",
+    ] {
+        assert!(
+            plot.lines().any(|line| line.starts_with(title)),
+            "{title}: {plot}"
+        );
+    }
+}
+
+#[test]
+fn each_pair_of_a_later_setting_and_its_companion_is_a_line() {
+    let line = "small.toml --vary network.loss=0,0.01 --vary r=1,2 --with w=3,2";
+    assert_has_texts(
+        &plot_of(&Vec::from_iter(line.split(' '))),
+        &[
+            "read quorum R: 1, write quorum W: 3",
+            "read quorum R: 2, write quorum W: 2",
+        ],
+    );
+}
