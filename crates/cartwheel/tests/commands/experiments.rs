@@ -119,7 +119,7 @@ fn a_build_does_not_differ_from_itself_as_a_baseline() {
 }
 
 const LOSS: &str = "duration = '600ms'
-    cluster = { nodes = 3, n = 1, r = 1, w = 1, partitions = 4 }
+    cluster = { nodes = 3, n = 1, r = 1, w = 1, partitions = 8 }
     workload.registers = { keys = 20, rate = 60, read = 0 }
     fault.wipe_disk = { at = '500ms', lasts = '50ms', node = 1 }";
 
