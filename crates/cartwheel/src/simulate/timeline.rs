@@ -76,10 +76,6 @@ impl Ticks {
         let Range { start, end } = self.bounds_us(index);
         (end - start) as f64 / 1e6
     }
-
-    pub fn end_s(self) -> f64 {
-        self.end_us as f64 / 1e6
-    }
 }
 
 impl Timeline {

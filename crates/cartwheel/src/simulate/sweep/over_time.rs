@@ -1,6 +1,6 @@
 //! The plot of `--over-time`.
 
-use cartwheel_plot::{Figure, Panel, Point, Scale, Series, Style};
+use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
 
 use super::comparison::{Combinations, Quantity};
 use super::intervals::Course;
@@ -121,31 +121,20 @@ fn runs_with_loss(
     let mut series = Vec::new();
     for (colour, (line, runs)) in lines.iter().zip(&combinations.runs).enumerate() {
         let judged = Vec::from_iter(runs.iter().filter(|run| has_loss.value(run).is_some()));
-        let mut times_s = Vec::from_iter(
-            judged
-                .iter()
-                .filter_map(|run| Some(run[first_loss].as_f64()? / 1e6)),
-        );
-        times_s.sort_by(f64::total_cmp);
+        let times_us = Vec::from_iter(judged.iter().filter_map(|run| run[first_loss].as_u64()));
+        let ticks = line.timeline.ticks;
+        let point = |index: usize| {
+            let end_us = ticks.bounds_us(index).end;
+            let losses = times_us.iter().filter(|at_us| **at_us < end_us).count();
+            (ticks.start_s(index), 100.0 * losses as f64 / judged.len() as f64)
+        };
 
-        let percent = |losses: usize| 100.0 * losses as f64 / judged.len() as f64;
-        let mut steps = vec![(0.0, percent(0))];
-        for (earlier, &at_s) in times_s.iter().enumerate() {
-            steps.extend([(at_s, percent(earlier)), (at_s, percent(earlier + 1))]);
+        let mut shares = Series::new(line.name, colour, Style::Line, (0..ticks.count()).map(point));
+        if let Some((last, total)) = shares.points.last_mut().zip(has_loss.estimate(runs)) {
+            last.y = 100.0 * total.mean;
+            last.error_bar = total.scaled(100.0).bounds();
         }
-
-        let mut staircase = Series::new(line.name, colour, Style::Line, steps);
-        let end_s = times_s
-            .iter()
-            .copied()
-            .fold(line.timeline.ticks.end_s(), f64::max);
-        let total = has_loss.estimate(runs).map(|total| total.scaled(100.0));
-        staircase.points.extend(total.map(|total| Point {
-            x: end_s,
-            y: total.mean,
-            error_bar: total.bounds(),
-        }));
-        series.push(staircase);
+        series.push(shares);
     }
     Some(timeline::panel(
         "runs that have lost a write, of all seeds (%)",
