@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Follows docs/lab/changing-the-protocol.md in a clone, so that its patches and its table of decisions cannot rot.
 
-The clone and its build stay in target/forks. `--figures` copies the plots into the manual.
+Each `text` block must be an excerpt of what the commands before it print. The clone and its build stay in target/forks. `--figures` copies the plots into the manual.
 """
 
 import json
@@ -13,6 +13,9 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT / "ci/docs"))
+from outputs import is_excerpt  # noqa: E402
+
 GUIDE = (ROOT / "docs/lab/changing-the-protocol.md").read_text()
 CLONE = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "forks"
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name != "CARGO_TARGET_DIR"}
@@ -20,6 +23,14 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if name != "CAR
 
 def run(script: str) -> str:
     return subprocess.check_output(["bash", "-ec", script], cwd=CLONE, env=ENVIRONMENT, text=True)
+
+
+def follow(commands: str, quoted: str) -> str:
+    """Runs a block of the guide, and returns its output. A command with the comment `fails` must exit with 1."""
+    output = run(re.sub(r"^(.*?) +# fails$", r"status=0; \1 || status=$?; test $status = 1", commands, flags=re.MULTILINE))
+    print(output, flush=True)
+    assert is_excerpt(quoted, output), f"the guide quotes\n{quoted}"
+    return output
 
 
 def update_clone() -> None:
@@ -40,11 +51,10 @@ def check_decisions() -> None:
         assert f"fn {function}(" in (ROOT / "crates/core/src" / file).read_text(), f"{file} has no `{function}`"
 
 
-def check_example(commands: str) -> str:
+def check_example(commands: str, quoted: str) -> str:
     """Runs one example, and returns its name."""
     (name,) = re.findall(r"git apply examples/protocol/(\S+)\.patch", commands)
-    output = run(commands)
-    print(output, flush=True)
+    output = follow(commands, quoted)
     assert "+uncommitted" in output and "differences from the baseline" in output
     assert "first red run" not in output, f"{name} has broken a check"
 
@@ -60,18 +70,33 @@ def check_example(commands: str) -> str:
     return str(name)
 
 
+def check_planted_bug(correct: tuple[str, str], wrong: tuple[str, str]) -> None:
+    """Checks that the swarm passes a patch and fails it with a bug, and that the printed commands repeat the failure."""
+    follow(*correct)
+    output = follow(*wrong)
+
+    # The binary still has the bug.
+    binary = re.findall(r"^(\S+) fuzz ", wrong[0], re.MULTILINE)[0]
+    replays = re.findall(r"^(?:replay|original run) +cartwheel (.*)$", output, re.MULTILINE)
+    assert len(replays) == 2, "the failure was not shrunk"
+    for arguments in replays:
+        follow(f"{binary} {arguments} --why-seeds 0 # fails", "verdict       red (oracles off: HintsSuffice): ...")
+
+
 def main() -> None:
     check_decisions()
     update_clone()
 
-    build, *examples = re.findall(r"^```shell\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL)
-    assert examples
-    run(build)
-    for commands in examples:
-        plot = CLONE / "target" / f"{check_example(commands)}.svg"
+    build, *blocks = re.findall(r"^```shell\n(.*?)^```\s*(?:^```text\n(.*?)^```)?", GUIDE, re.MULTILINE | re.DOTALL)
+    *examples, correct, wrong = blocks
+    assert examples and all(quoted for _, quoted in blocks)
+    run(build[0])
+    for example in examples:
+        plot = CLONE / "target" / f"{check_example(*example)}.svg"
         assert "code: baseline" in plot.read_text()
         if "--figures" in sys.argv:
             shutil.copy(plot, ROOT / "docs/figures")
+    check_planted_bug(correct, wrong)
 
 
 if __name__ == "__main__":
