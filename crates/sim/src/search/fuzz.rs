@@ -58,8 +58,6 @@ pub struct Campaign {
     pub requests_succeeded: u64,
     /// The highest 99th percentile of any seed for gets and for puts, or `None` if none succeeded.
     pub p99_us_max: [Option<u64>; 2],
-    /// The oracles that the scenario turns off.
-    pub oracles_off: Vec<String>,
     /// The settings of a fork that the runs have read. Only the caller knows the scenarios, and can add to it.
     pub settings: SettingsCoverage,
 }
@@ -255,7 +253,6 @@ impl Campaign {
         self.requests += report.operations();
 
         self.judgement.add(&report.judgement);
-        self.oracles_off.clone_from(&report.measurements.oracles_off);
         self.pairs.add(&report.measurements.pairs);
         self.states.add(report.measurements.states());
 
