@@ -52,7 +52,9 @@ if __name__ == "__main__":
         sys.exit(__doc__)
     binary, *pages = map(Path, sys.argv[1:])
     if not pages:
-        pages = [page for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))] if MARKER in page.read_text()]
+        pages = [
+            page for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))] if MARKER in page.read_text()
+        ]
     found = [f"{page}: {text}" for page in pages for text in differences(binary.resolve(), page.read_text())]
     if found:
         sys.exit("\n".join(found))

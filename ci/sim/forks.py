@@ -14,7 +14,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "ci/docs"))
-from outputs import is_excerpt  # noqa: E402
+from outputs import is_excerpt
 
 GUIDE = (ROOT / "docs/lab/changing-the-protocol.md").read_text()
 CLONE = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "forks"
@@ -27,7 +27,9 @@ def run(script: str) -> str:
 
 def follow(commands: str, quoted: str) -> str:
     """Runs a block of the guide, and returns its output. A command with the comment `fails` must exit with 1."""
-    output = run(re.sub(r"^(.*?) +# fails$", r"status=0; \1 || status=$?; test $status = 1", commands, flags=re.MULTILINE))
+    output = run(
+        re.sub(r"^(.*?) +# fails$", r"status=0; \1 || status=$?; test $status = 1", commands, flags=re.MULTILINE)
+    )
     print(output, flush=True)
     assert is_excerpt(quoted, output), f"the guide quotes\n{quoted}"
     return output
