@@ -1,5 +1,6 @@
 //! Failure explanations, shared by the commands that report failures.
 
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::cause::{Cause, Effort};
@@ -21,7 +22,13 @@ pub struct WhyArgs {
 impl WhyArgs {
     /// Finds the cause of a run's failure. Returns `None` if nothing was violated.
     pub fn explain(self, scenario: &ScenarioFile, report: &Report) -> Option<Cause> {
-        self.explain_within(scenario, report, Duration::MAX)
+        let explain = || self.explain_within(scenario, report, Duration::MAX);
+        // A terminal has the progress bar.
+        if self.why_seeds == Some(0) || std::io::stderr().is_terminal() {
+            return explain();
+        }
+        let activity = "for the cause, by trying other seeds without each fault; --why-seeds 0 skips this";
+        watch::with_notice("searching", activity, explain)
     }
 
     /// Like [`Self::explain`], but omits the sentence about other seeds if they take longer than `time`. An
@@ -46,14 +53,7 @@ impl WhyArgs {
             threads: threads(None),
             may_continue: &may_continue,
         };
-        let explain = || scenario.explain(report, &effort);
-        let cause = if bar.is_hidden() && seeds != Some(0) {
-            let activity =
-                "for the cause, by trying other seeds without each fault; --why-seeds 0 skips this";
-            watch::with_notice("searching", activity, explain)
-        } else {
-            explain()
-        };
+        let cause = scenario.explain(report, &effort);
         bar.finish_and_clear();
         cause
     }

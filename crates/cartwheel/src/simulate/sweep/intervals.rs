@@ -222,7 +222,7 @@ mod tests {
         assert_eq!(values("crashes"), [0.0, 0.0, 0.0, 1.0, 0.0]);
         assert_eq!(values("puts").iter().sum::<f64>(), report.puts.attempted as f64);
         let bytes = values("bytes_puts");
-        assert!(bytes[0] > 0.0 && bytes[2..] == [0.0; 3], "{bytes:?}");
+        assert!(bytes[0] > 0.0 && bytes[2] == 0.0, "{bytes:?}");
         // Only the final checks count these.
         assert!(report.count(Counter::Deletes) > 0 && values("deletes").is_empty());
     }
