@@ -1,5 +1,6 @@
 //! Failure explanations, shared by the commands that report failures.
 
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::cause::{Cause, Effort};
@@ -21,7 +22,13 @@ pub struct WhyArgs {
 impl WhyArgs {
     /// Finds the cause of a run's failure. Returns `None` if nothing was violated.
     pub fn explain(self, scenario: &ScenarioFile, report: &Report) -> Option<Cause> {
-        self.explain_within(scenario, report, Duration::MAX)
+        let explain = || self.explain_within(scenario, report, Duration::MAX);
+        // A terminal has the progress bar.
+        if self.why_seeds == Some(0) || std::io::stderr().is_terminal() {
+            return explain();
+        }
+        let activity = "for the cause, by trying other seeds without each fault; --why-seeds 0 skips this";
+        watch::with_notice("searching", activity, explain)
     }
 
     /// Like [`Self::explain`], but omits the sentence about other seeds if they take longer than `time`. An
@@ -29,7 +36,7 @@ impl WhyArgs {
     pub fn explain_within(self, scenario: &ScenarioFile, report: &Report, time: Duration) -> Option<Cause> {
         let bar = progress_bar(
             None,
-            "{spinner} finding the cause: {pos} runs, {elapsed}; --why-seeds 0 skips this",
+            "{spinner} trying other seeds to find the cause: {pos} runs, {elapsed}; --why-seeds 0 skips this",
         );
         let began = Instant::now();
         let may_continue = || {

@@ -12,7 +12,7 @@ use cartwheel_check::Judgement;
 use crate::explain::text::faults::missed_fault;
 use crate::report::pairs::FeaturePairs;
 use crate::report::states::ReachedStates;
-use crate::report::{Report, Verdict};
+use crate::report::{Report, SettingsCoverage, Verdict};
 use crate::scenario::counter::Counter;
 use crate::util::parallel;
 
@@ -58,8 +58,8 @@ pub struct Campaign {
     pub requests_succeeded: u64,
     /// The highest 99th percentile of any seed for gets and for puts, or `None` if none succeeded.
     pub p99_us_max: [Option<u64>; 2],
-    /// The oracles that the scenario turns off.
-    pub oracles_off: Vec<String>,
+    /// The settings of a fork that the runs have read. Only the caller knows the scenarios, and can add to it.
+    pub settings: SettingsCoverage,
 }
 
 /// What a campaign does when a seed fails.
@@ -253,7 +253,6 @@ impl Campaign {
         self.requests += report.operations();
 
         self.judgement.add(&report.judgement);
-        self.oracles_off.clone_from(&report.measurements.oracles_off);
         self.pairs.add(&report.measurements.pairs);
         self.states.add(report.measurements.states());
 
