@@ -11,6 +11,10 @@ scope=${2-}
 
 has() { command -v "$1" >/dev/null; }
 
+# Debian's Node.js is too old, so this script does not install one.
+node --eval 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null ||
+  { echo "Node.js 26 or later is missing; install it from nodejs.org, or with \`micromamba install -c conda-forge nodejs=26\`"; exit 1; }
+
 # A package manager can wait forever for a stalled download. Its cache keeps what an attempt has fetched.
 run() {
   for limit in 4m 4m 8m; do
@@ -33,7 +37,6 @@ missing_packages() {
   [ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || echo faketime
   has chromium || has google-chrome || echo chromium fonts-dejavu-core
   has python3 || echo python3-venv
-  has npm || echo npm
   [ "$scope" = all ] || return 0
   for tool in curl jq valgrind mmdebstrap lintian; do has $tool || echo $tool; done
   has dpkg-shlibdeps || echo dpkg-dev

@@ -8,7 +8,7 @@
 #
 # Set CARTWHEEL to the binary to test. By default, the script builds it.
 #
-# Needs Python 3.10 or later with venv, and Node.js 18 or later with npm, and downloads the clients. If either
+# Needs Python 3.10 or later with venv, and Node.js 26 or later with npm, and downloads the clients. If either
 # is missing, the other suites still run, and the script then fails.
 set -uo pipefail
 cd "$(dirname "$0")/.."

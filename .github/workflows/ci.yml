@@ -16,6 +16,9 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
       - run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt && rustup default 1.100
       # The tests need user namespaces, which Ubuntu restricts.

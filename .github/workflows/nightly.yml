@@ -15,6 +15,9 @@ jobs:
         with:
           # The scenarios of earlier releases come from the history.
           fetch-depth: 0
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
       - run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt && rustup default 1.100
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0

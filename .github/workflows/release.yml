@@ -25,6 +25,9 @@ jobs:
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
