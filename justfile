@@ -210,7 +210,7 @@ bench-applications:
     python bench/applications.py target/release/examples/cart_load
     python bench/causes.py
 
-# Measure how soon the explorer shows a changed run, and how long a large page takes to draw (docs/design/explanations.md).
+# Measure how soon the explorer shows a changed run, and how long a large page takes to draw.
 [group("measure")]
 bench-page:
     cargo build --release

@@ -19,11 +19,11 @@ const [plain, outcomes, diagrams] = /** @type {number[][]} */ ([[], [], []]);
 for (let round = 0; round < 5; round += 1) {
   plain.push(await milliseconds(() => cartwheel("sim", "run", "shopping-cart", "--seed", "42")));
   await page.select("#fault", String(round));
-  outcomes.push(await milliseconds(() => press(page, "x").then(() => waitFor(page, "#badges", "B "))));
+  outcomes.push(await milliseconds(() => press(page, "x").then(() => waitFor(page, "#results", "digest"))));
   diagrams.push(outcomes[round] + (await milliseconds(() => page.waitForSelector("#diagram-b:not([hidden])"))));
   console.log(`without fault ${round + 1}: ${await textOf(page, "#status")}`);
   await press(page, "u");
-  await page.waitForSelector("#comparison[hidden]");
+  await page.waitForSelector("body:not([data-compared])");
 }
 for (const [name, times] of Object.entries({ outcome: outcomes, diagram: diagrams })) {
   console.log(`${name} of a changed run: ${median(times).toFixed(0)} ms, ${(median(times) / median(plain)).toFixed(1)} times \`sim run\``);

@@ -81,6 +81,21 @@ export async function waitFor(page, selector, words) {
   return textOf(page, selector);
 }
 
+/** Returns whether an element lies within the window, with nothing in front of it. @param {Page} page @param {string} selector */
+export function isInSight(page, selector) {
+  return page.$eval(selector, (element) => {
+    const { left, top, right, bottom, width } = element.getBoundingClientRect();
+    const isInside = width > 0 && left >= 0 && top >= -1 && right <= innerWidth && bottom <= innerHeight + 1;
+    return isInside && element.contains(document.elementFromPoint((left + right) / 2, (top + bottom) / 2));
+  });
+}
+
+/** Waits until the page shows the run with all changes so far. @param {Page} page */
+export async function settle(page) {
+  await page.waitForSelector("body:not([data-pending])", { timeout: 120_000 });
+  await press(page, "Shift");
+}
+
 export async function close() {
   await browser.close();
   const running = servers.filter((server) => server.exitCode === null && server.signalCode === null);

@@ -5,18 +5,19 @@ import assert from "node:assert/strict";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { get } from "node:http";
 import { after, test } from "node:test";
-import { cartwheel, close, explore, open, press, textOf, waitFor, work } from "./browser.mjs";
+import { cartwheel, close, explore, isInSight, open, press, textOf, waitFor, work } from "./browser.mjs";
 
 const BUG = ["amnesia-reuses-actor", "--flaw", "amnesia-reuses-actor"];
 after(close);
 
 async function checkLayouts(page, name) {
   for (const theme of ["light", "dark"]) {
-    for (const width of [390, 900, 1440]) {
+    for (const width of [390, 900, 1280]) {
       await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: theme }]);
       await page.setViewport({ width, height: 900 });
       await press(page, "Shift");
       assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, "the page is wider than its window");
+      assert.deepEqual(await page.$$eval("#results :is(td, th)", (cells) => cells.filter((cell) => cell.scrollWidth > cell.clientWidth || cell.getBoundingClientRect().right > innerWidth - 10).map((cell) => cell.textContent)), []);
       if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${theme}-${width}.png`, fullPage: true });
     }
   }
@@ -45,11 +46,30 @@ test("a passing run is small, opens on its faults, and shows arrows on request",
   assert.deepEqual(errors, []);
 });
 
+test("the manual's link opens the key and the time that it names", async () => {
+  const [, fragment] = /`run\.html#(.*?)`/.exec(readFileSync("docs/lab/causes.md", "utf8"));
+  const asked = new URLSearchParams(fragment);
+  const { page } = await open(`file://${work}/green.html#${fragment}`);
+  const details = await textOf(page, "#details");
+  assert.ok(details.includes(asked.get("key")), details);
+  assert.ok(Math.abs(parseFloat(details) - asked.get("at")) < asked.get("width") / 2, details);
+  await page.close();
+});
+
+test("on a phone, an event's details are in sight of the step button", async () => {
+  const { page } = await open(await explore(...BUG), { width: 390, height: 700 });
+  await page.$eval("#forth", (step) => step.scrollIntoView());
+  await page.click("#forth");
+  await press(page, "Shift");
+  for (const part of ["#forth", "#details h2", "#details dd"]) assert.ok(await isInSight(page, part), part);
+  await page.close();
+});
+
 test("a failure opens at its cause, whose events are those of the trace", async () => {
   const printed = cartwheel("sim", "run", ...BUG, "--report", "red.html", "--trace", "red.jsonl");
   const { page, errors } = await open(`file://${work}/red.html`);
   const sentences = await page.$$eval("ol.chain span:last-child", (all) => all.map((span) => span.textContent));
-  assert.deepEqual(sentences, [...printed.replaceAll(/\n {5}/g, " ").matchAll(/^ {2}\d\. (.*)/gm)].map((match) => match[1]));
+  assert.deepEqual(sentences, [...printed.replaceAll(/\n {5}/g, " ").matchAll(/^ {2}\d\. (.*)/gm)].map((match) => match[1].replaceAll("`", "")));
   await press(page, "j");
   const seq = Number(/event (\d+)/.exec(await textOf(page, "#details"))[1]);
   const event = JSON.parse(readFileSync(`${work}/red.jsonl`, "utf8").split("\n")[seq - 1]);
@@ -99,7 +119,7 @@ test("a changed run survives a reload, and a repeated change is reported", async
   await press(page, "x");
   assert.match(await textOf(page, "#status"), /already has this change/);
   await press(page, "u");
-  await page.waitForSelector("#comparison[hidden]");
+  await page.waitForSelector("body:not([data-compared])");
   assert.deepEqual(errors, []);
 });
 
@@ -109,16 +129,16 @@ test("by keyboard, the ring steps, plays, crashes a node and cuts a link", async
     assert.ok(step < 30, "no fallback stores a hint");
     await press(page, "ArrowRight");
   }
-  assert.match(await textOf(page, "#scene"), /n3 primary \ddown/);
+  assert.match(await textOf(page, "#scene"), /n3 primary \dnot running/);
   await page.$eval("[aria-label='Crash n2']", (target) => target.focus());
   await press(page, "Enter");
-  await waitFor(page, "#ring-status", "now plays run B: n2 crashes at 1.");
+  await waitFor(page, "#ring-run", "n2 crashes at 1.");
   await page.$eval("[aria-label='Cut the link between n1 and n4']", (target) => target.focus());
   await press(page, " ");
-  await waitFor(page, "#ring-status", "n1-n4 is cut");
+  await waitFor(page, "#ring-run", "n1-n4 is cut");
   await press(page, "ArrowRight");
   assert.equal((await page.$$("#scene .link.cut")).length, 1);
-  assert.match(await textOf(page, "#scene"), /n2 primary \d[^n]*down/);
+  assert.match(await textOf(page, "#scene"), /n2 primary \d(w1)?not running/);
   await page.select("#speed", "16");
   await press(page, "p");
   await page.waitForFunction(() => /Play/.test(document.querySelector("#play").textContent));

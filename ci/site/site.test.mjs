@@ -203,9 +203,9 @@ for (const [lesson, shown] of Object.entries(LESSONS)) {
 test("a reader's request and quorums are part of the link", async () => {
   const { page, errors } = await play("scenario=lesson-merkle&time=1.7");
   await page.click("#send-put");
-  await waitFor(page, "#ring-status", "c2 sends a put to n1 at 1.700 s");
+  await waitFor(page, "#ring-run", "c2 sends a put to n1 at 1.700 s");
   await page.select("#quorum-r", "1");
-  await waitFor(page, "#ring-status", "R = 1");
+  await waitFor(page, "#ring-run", "R = 1");
   const shared = (await open(page.url())).page;
   await waitFor(shared, "#quorum-r :checked", "1");
   assert.match(await textOf(shared, "#badges"), /B ✓ 7 acknowledged writes/);

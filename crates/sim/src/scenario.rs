@@ -3,6 +3,7 @@
 
 mod advice;
 mod application;
+mod by_path;
 mod checks;
 mod connections;
 pub(crate) mod counter;
@@ -41,6 +42,7 @@ mod write;
 use cartwheel_core::{Limits, ReapLimits};
 use serde::{Deserialize, Serialize};
 
+pub use self::by_path::Setting;
 pub use self::counter::Counter;
 pub use self::expect::ExpectSpec;
 pub use self::faults::{DiskDamage, Fault, Stall, Trigger};

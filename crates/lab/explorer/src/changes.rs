@@ -1,5 +1,7 @@
 //! "What if" changes to a scenario.
 
+mod settings;
+
 use cartwheel_core::Quorum;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{Fault, QuorumSpec, RequestSpec, Span, VisitAction, VisitSpec};
@@ -9,15 +11,18 @@ use cartwheel_sim::workload::Clients;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use self::settings::NewSettings;
 use crate::Error;
 
-/// How long a run continues after a reader's request, at least.
-const AFTER_REQUEST_NS: u64 = 1_000_000_000;
-/// How long after the original run's end a reader's request can be due.
+/// How long a run continues after the start of a reader's request or fault, at least.
+const TAIL_NS: u64 = 2_000_000_000;
+/// How long after the original run's end a reader's request or fault can start.
 const EXTENSION_NS_MAX: u64 = 600_000_000_000;
 
 /// One change. `fault` is an index into the original run's faults. Nodes are numbered from 1.
-#[derive(Clone, Copy, Deserialize)]
+///
+/// A change of a fault or a setting replaces earlier changes of the same one.
+#[derive(Clone, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Change {
     Remove {
@@ -51,12 +56,40 @@ pub enum Change {
     Get(Request),
     /// Reads the key, and writes it with the context of that read.
     Put(Request),
-    /// Replaces N, R and W for the whole run.
+    /// Replaces some of N, R and W for the whole run. A lower N also lowers the quorums that exceed it.
     Quorums {
-        n: u8,
-        r: u8,
-        w: u8,
+        n: Option<u8>,
+        r: Option<u8>,
+        w: Option<u8>,
     },
+    /// Replaces a setting for the whole run. An empty value stands for the default.
+    Set {
+        setting: String,
+        value: String,
+    },
+}
+
+impl Change {
+    /// Returns the time of the fault or request that the change adds.
+    fn start(&self) -> Option<Span> {
+        match *self {
+            Self::Move { at_us, .. }
+            | Self::Crash { at_us, .. }
+            | Self::Pause { at_us, .. }
+            | Self::Cut { at_us, .. }
+            | Self::CutLink { at_us, .. }
+            | Self::Get(Request { at_us, .. })
+            | Self::Put(Request { at_us, .. }) => Some(time(at_us)),
+            Self::Remove { .. } | Self::Quorums { .. } | Self::Set { .. } => None,
+        }
+    }
+
+    fn fault(&self) -> Option<usize> {
+        match *self {
+            Self::Remove { fault } | Self::Move { fault, .. } => Some(fault),
+            _ => None,
+        }
+    }
 }
 
 /// A request of the reader, who is one more client. `key` is an index into the workload's keys.
@@ -68,11 +101,6 @@ pub struct Request {
 }
 
 impl Request {
-    fn at(self, original: &ScenarioFile) -> Span {
-        let latest_ns = original.duration.ns().saturating_add(EXTENSION_NS_MAX);
-        Span::from_ns(self.at_us.saturating_mul(1_000).min(latest_ns))
-    }
-
     /// Adds the request to `scenario`, and returns its description.
     fn add(
         self,
@@ -84,8 +112,8 @@ impl Request {
             return Err(Error::NoSuchRequest);
         }
 
-        let Self { node, key, .. } = self;
-        let at = self.at(original);
+        let Self { node, key, at_us } = self;
+        let at = time(at_us);
         let client = original.workload.clients + 1;
         let read = Some(RequestSpec {
             node,
@@ -116,7 +144,7 @@ fn takes_requests(scenario: &ScenarioFile) -> bool {
     !scenario.visit.is_empty()
 }
 
-/// Returns the quorums of `scenario`, and the nodes and keys to which a reader can send requests.
+/// Returns the settings and quorums of `scenario`, and the nodes and keys to which a reader can send requests.
 pub fn controls(scenario: &ScenarioFile) -> Value {
     let cluster = &scenario.cluster;
     let count = |quorum: QuorumSpec| quorum.0.resolve(Quorum::Majority, cluster.n).ok();
@@ -124,7 +152,13 @@ pub fn controls(scenario: &ScenarioFile) -> Value {
     let keys = Vec::from_iter(clients.iter().flat_map(Clients::keys).map(ToString::to_string));
 
     let quorums = json!({ "n": cluster.n, "r": count(cluster.r), "w": count(cluster.w) });
-    json!({ "nodes": cluster.nodes, "keys": keys, "quorums": quorums })
+    json!({
+        "nodes": cluster.nodes,
+        "spares": cluster.spares,
+        "keys": keys,
+        "quorums": quorums,
+        "settings": settings::list(scenario),
+    })
 }
 
 /// A scenario with changes.
@@ -136,28 +170,34 @@ pub struct Changed {
 
 /// Applies `changes` to a copy of `original`, and checks that the result is a valid scenario.
 pub fn apply(original: &ScenarioFile, changes: &[Change]) -> Result<Changed, Error> {
+    let is_replaced = |index: usize| {
+        let fault = changes[index].fault();
+        fault.is_some() && changes[index + 1..].iter().any(|later| later.fault() == fault)
+    };
+    let changes = Vec::from_iter(
+        (0..changes.len())
+            .filter(|index| !is_replaced(*index))
+            .map(|index| &changes[index]),
+    );
+
     let mut editor = Editor {
         original,
         scenario: original.clone(),
         faults: original.fault.iter().cloned().map(Some).collect(),
+        settings: NewSettings::default(),
+        descriptions: Vec::new(),
     };
-    editor.scenario.duration = duration_with(original, changes);
-
-    let mut descriptions = Vec::new();
+    editor.scenario.duration = duration_with(original, &changes)?;
     for change in changes {
-        let (fault, description) = editor.apply(*change)?;
-        editor.faults.push(fault);
-        descriptions.push(description);
+        editor.apply(change)?;
     }
 
     let mut scenario = editor.scenario;
     scenario.fault = editor.faults.into_iter().flatten().collect();
     scenario.museum = None;
-    ScenarioFile::parse("what-if.toml", &scenario.to_file()).map_err(Error::InvalidChange)?;
-    Ok(Changed {
-        scenario,
-        descriptions,
-    })
+    let mut changed = editor.settings.apply(scenario)?;
+    changed.descriptions.extend(editor.descriptions);
+    Ok(changed)
 }
 
 struct Editor<'a> {
@@ -165,39 +205,42 @@ struct Editor<'a> {
     scenario: ScenarioFile,
     /// The faults so far. A removed one leaves `None`, so that the others keep their indices.
     faults: Vec<Option<Fault>>,
+    /// Applied last, because a setting such as `nodes` may be valid only without some fault.
+    settings: NewSettings,
+    descriptions: Vec<String>,
 }
 
 impl Editor<'_> {
-    /// Applies a change. Returns the fault to add for it, if any, and its description.
-    fn apply(&mut self, change: Change) -> Result<(Option<Fault>, String), Error> {
-        match change {
+    fn apply(&mut self, change: &Change) -> Result<(), Error> {
+        match *change {
             Change::Remove { fault } => {
                 let fault = self.take_fault(fault)?;
                 let description = format!("without “{}” at {}", fault_name(&fault), seconds(fault.at()));
-                Ok((None, description))
+                self.descriptions.push(description);
             }
             Change::Move { fault, at_us } => {
                 let fault = self.take_fault(fault)?;
-                let at = self.start_time(at_us)?;
+                let at = time(at_us);
                 let name = fault_name(&fault);
                 let description = format!("“{name}” at {} instead of {}", seconds(at), seconds(fault.at()));
-                Ok((Some(fault.struck_at(at)), description))
+                self.descriptions.push(description);
+                self.faults.push(Some(fault.struck_at(at)));
             }
             Change::Crash {
                 node,
                 at_us,
                 lasts_ms,
-            } => self.new_fault(at_us, lasts_ms, |at, lasts| Fault::Crash { at, lasts, node }),
+            } => self.add_fault(at_us, lasts_ms, |at, lasts| Fault::Crash { at, lasts, node }),
             Change::Pause {
                 node,
                 at_us,
                 lasts_ms,
-            } => self.new_fault(at_us, lasts_ms, |at, lasts| Fault::Pause { at, lasts, node }),
+            } => self.add_fault(at_us, lasts_ms, |at, lasts| Fault::Pause { at, lasts, node }),
             Change::Cut {
                 node,
                 at_us,
                 lasts_ms,
-            } => self.new_fault(at_us, lasts_ms, |at, lasts| Fault::Partition {
+            } => self.add_fault(at_us, lasts_ms, |at, lasts| Fault::Partition {
                 at,
                 lasts,
                 side: vec![node],
@@ -206,45 +249,35 @@ impl Editor<'_> {
                 nodes,
                 at_us,
                 lasts_ms,
-            } => self.new_fault(at_us, lasts_ms, |at, lasts| Fault::PartialPartition {
+            } => self.add_fault(at_us, lasts_ms, |at, lasts| Fault::PartialPartition {
                 at,
                 lasts,
                 pairs: vec![nodes],
             }),
-            Change::Get(request) => {
-                let description = request.add(VisitAction::Read, self.original, &mut self.scenario)?;
-                Ok((None, description))
-            }
-            Change::Put(request) => {
-                let description = request.add(VisitAction::Add, self.original, &mut self.scenario)?;
-                Ok((None, description))
-            }
-            Change::Quorums { n, r, w } => Ok((None, set_quorums(&mut self.scenario, n, r, w))),
+            Change::Get(request) => self.add_request(request, VisitAction::Read)?,
+            Change::Put(request) => self.add_request(request, VisitAction::Add)?,
+            Change::Quorums { n, r, w } => self.settings.set_quorums(self.original, n, r, w),
+            Change::Set {
+                ref setting,
+                ref value,
+            } => self.settings.set(setting, value),
         }
+        Ok(())
     }
 
     fn take_fault(&mut self, index: usize) -> Result<Fault, Error> {
-        let slot = self.faults.get_mut(index).ok_or(Error::NoSuchFault)?;
-        slot.take().ok_or(Error::NoSuchFault)
+        let slot = self.faults[..self.original.fault.len()].get_mut(index);
+        slot.and_then(Option::take).ok_or(Error::NoSuchFault)
     }
 
-    /// Converts the start of a fault, which must lie within the scenario's duration.
-    fn start_time(&self, at_us: u64) -> Result<Span, Error> {
-        let at = Span::from_ns(at_us.saturating_mul(1_000));
-        let end = self.scenario.duration;
-        if at >= end {
-            return Err(Error::TooLate { at: seconds(at), end });
-        }
-        Ok(at)
+    fn add_request(&mut self, request: Request, does: VisitAction) -> Result<(), Error> {
+        let description = request.add(does, self.original, &mut self.scenario)?;
+        self.descriptions.push(description);
+        Ok(())
     }
 
-    fn new_fault(
-        &self,
-        at_us: u64,
-        lasts_ms: u32,
-        build: impl FnOnce(Span, Span) -> Fault,
-    ) -> Result<(Option<Fault>, String), Error> {
-        let at = self.start_time(at_us)?;
+    fn add_fault(&mut self, at_us: u64, lasts_ms: u32, build: impl FnOnce(Span, Span) -> Fault) {
+        let at = time(at_us);
         let lasts = Span::from_ms(lasts_ms.into());
         let fault = build(at, lasts);
 
@@ -254,35 +287,37 @@ impl Editor<'_> {
         } else {
             format!("for {lasts}")
         };
-        let description = format!("{} at {} {end}", fault_name(&fault), seconds(at));
-        Ok((Some(fault), description))
+        self.descriptions
+            .push(format!("{} at {} {end}", fault_name(&fault), seconds(at)));
+        self.faults.push(Some(fault));
     }
 }
 
-/// Returns a duration that includes the reader's requests, which often come after the run has played.
-fn duration_with(original: &ScenarioFile, changes: &[Change]) -> Span {
-    let requests = changes.iter().filter_map(|change| match change {
-        Change::Get(request) | Change::Put(request) => Some(request.at(original)),
-        _ => None,
-    });
-    requests
-        .map(|at| Span::from_ns(at.ns().saturating_add(AFTER_REQUEST_NS)))
-        .fold(original.duration, Span::max)
+/// Returns a duration that includes the reader's requests and faults, which often come after the run has played.
+fn duration_with(original: &ScenarioFile, changes: &[&Change]) -> Result<Span, Error> {
+    let Some(last) = changes.iter().filter_map(|change| change.start()).max() else {
+        return Ok(original.duration);
+    };
+
+    let latest = Span::from_ns(original.duration.ns().saturating_add(EXTENSION_NS_MAX));
+    if last > latest {
+        return Err(Error::TooLate {
+            at: seconds(last),
+            latest,
+        });
+    }
+    Ok(original
+        .duration
+        .max(Span::from_ns(last.ns().saturating_add(TAIL_NS))))
 }
 
-/// Sets N, R and W, and returns their description.
-fn set_quorums(scenario: &mut ScenarioFile, n: u8, r: u8, w: u8) -> String {
-    let cluster = &mut scenario.cluster;
-    if cluster.n != n {
-        // Listed homes fit only one N.
-        cluster.homes.clear();
-    }
-    cluster.n = n;
-    cluster.r = QuorumSpec(Quorum::Count(r));
-    cluster.w = QuorumSpec(Quorum::Count(w));
-    format!("N = {n}, R = {r}, W = {w}")
+fn time(us: u64) -> Span {
+    Span::from_ns(us.saturating_mul(1_000))
 }
 
 fn seconds(time: Span) -> String {
     format!("{:.3} s", (time.ns() / 1_000_000) as f64 / 1e3)
 }
+
+#[cfg(test)]
+mod tests;

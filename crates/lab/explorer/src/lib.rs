@@ -2,23 +2,26 @@
 //!
 //! It does no I/O. `cartwheel explore` calls it from an HTTP server, and the [`playground`] from a web
 //! worker.
+//!
+//! It keeps no changed runs: each request carries the full list of changes, and the browser compares the two
+//! runs itself. That is simpler than serving windows of events, but limits the size of a run.
 
 mod changes;
 pub mod playground;
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use cartwheel_sim::cause::{Cause, Effort};
 use cartwheel_sim::page::{Badge, Page, PageHead, events_json};
 use cartwheel_sim::report::percent;
 use cartwheel_sim::scenario::{Counter, Probability, Span};
 use cartwheel_sim::trace::{Recording, fault_name};
-use cartwheel_sim::{Observers, Report, ScenarioError, ScenarioFile, saved_runs};
+use cartwheel_sim::{NodeStep, Observers, Report, ScenarioError, ScenarioFile, saved_runs};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use self::changes::{Change, Changed};
-use cartwheel_sim::report::Verdict;
 
 /// A recording takes about a kilobyte per event, both here and in the browser.
 const EVENTS_MAX: u64 = 1_500_000;
@@ -34,11 +37,15 @@ pub enum Error {
          shrink`, or shorten its `duration`"
     )]
     TooManyEvents { events: u64 },
-    #[error("Faults end at {end}, so none can start at {at}. Choose an earlier time.")]
-    TooLate { at: String, end: Span },
+    #[error("The changed run has more than {EVENTS_MAX} events, which is the limit. Choose a smaller value.")]
+    ChangeTooLarge,
+    #[error("Nothing can start at {at}; the latest time is {latest}. Choose an earlier one.")]
+    TooLate { at: String, latest: Span },
     #[error("The run has no such fault.")]
     NoSuchFault,
-    #[error("The changed scenario is not valid: {0}")]
+    #[error("This run cannot have a planted bug called {0:?}. `cartwheel sim list museum` lists them.")]
+    NoSuchBug(String),
+    #[error("Cannot run {0}")]
     InvalidChange(ScenarioError),
     #[error("There is no such request.")]
     NoSuchRequest,
@@ -59,7 +66,7 @@ pub struct Question {
 pub struct Explorer {
     scenario: ScenarioFile,
     report: Report,
-    /// The same run, with all its faults listed explicitly, and without the minimums that it met.
+    /// The same run, with all its faults listed explicitly, and without the expectations that describe only it.
     listed: OnceLock<ScenarioFile>,
     cause: OnceLock<Option<Cause>>,
 }
@@ -93,8 +100,7 @@ impl Explorer {
             cause: recorded_cause(scenario, report, &recording).as_ref(),
             explorer: Some(json!({
                 "faults": faults,
-                "outcome": outcome(report, &[]),
-                "controls": changes::controls(scenario),
+                "outcome": outcome(scenario, report, &[]),
             })),
             recording: &recording,
         })
@@ -127,9 +133,8 @@ impl Explorer {
         } = changes::apply(self.listed(), &question.changes)?;
         match name {
             "outcome" => {
-                let report = run(&scenario, seed, on_progress);
-                check_size(&report)?;
-                Ok(outcome(&report, &descriptions).to_string())
+                let report = run_changed(&scenario, seed, on_progress)?;
+                Ok(outcome(&scenario, &report, &descriptions).to_string())
             }
             "events" => {
                 let (report, recording) = scenario.run_recorded(seed);
@@ -139,7 +144,7 @@ impl Explorer {
             }
             "seed" => {
                 let report = scenario.run(seed.wrapping_add(question.seed));
-                Ok(self.fails(&report).to_string())
+                Ok((!Badge::of_run(&report).passes).to_string())
             }
             _ => Err(Error::NoSuchRequest),
         }
@@ -151,30 +156,30 @@ impl Explorer {
             mut scenario,
             descriptions,
         } = changes::apply(self.listed(), &question.changes)?;
-        let report = scenario.run(self.report.seed);
+        let report = run_changed(&scenario, self.report.seed, &|_| {})?;
         scenario.about = format!(
             "Seed {} of {}, but {}.",
             report.seed,
             report.scenario,
             descriptions.join("; ")
         );
-        Ok(WhatIf { scenario, report })
-    }
-
-    /// Returns whether another run counts as a failure. If the scenario expects to be red, a green run misses
-    /// its expectations, but is what the reader is looking for.
-    fn fails(&self, other: &Report) -> bool {
-        let expects_red = self.report.verdict != Verdict::Green && self.report.expectations_hold;
-        other.verdict != Verdict::Green || !(other.expectations_hold || expects_red)
+        Ok(WhatIf {
+            scenario,
+            report,
+            descriptions,
+        })
     }
 
     fn listed(&self) -> &ScenarioFile {
         self.listed.get_or_init(|| {
             let mut listed = self.scenario.with_listed_faults(self.report.seed);
-            // The scenario's expected minimums (of counters and availability) were chosen for its original
-            // faults, so a changed run need not reach them. Keep only those that the original run missed,
-            // because they are the failure that is being explored.
+            // Expected losses and minimums describe the original run, so a changed run need not have them. Keep
+            // only the minimums that the original run missed, because they are the failure that is being explored.
             let expect = &mut listed.expect;
+            expect.lost_writes_min = 0;
+            expect.lost_writes_max = None;
+            // A limit also turns this check on.
+            expect.nonlinearizable_keys_max = expect.nonlinearizable_keys_max.map(|_| 0);
             expect
                 .happened
                 .retain(|counter, min| self.report.count(*counter) < *min);
@@ -190,6 +195,8 @@ impl Explorer {
 pub struct WhatIf {
     pub scenario: ScenarioFile,
     pub report: Report,
+    /// One line for each change.
+    pub descriptions: Vec<String>,
 }
 
 impl WhatIf {
@@ -213,6 +220,27 @@ fn run(scenario: &ScenarioFile, seed: u64, on_progress: OnProgress<'_>) -> Repor
     let mut observers = Observers::default();
     observers.on_progress = Some(on_progress);
     scenario.run_observed(seed, observers)
+}
+
+/// Runs a changed scenario, but stops at the limit on events, because one setting can make a run endless.
+fn run_changed(scenario: &ScenarioFile, seed: u64, on_progress: OnProgress<'_>) -> Result<Report, Error> {
+    let is_stopped = AtomicBool::new(false);
+    let mut steps = 0;
+    let mut count_step = |_: NodeStep<'_>| {
+        steps += 1;
+        is_stopped.store(steps > EVENTS_MAX, Ordering::Relaxed);
+    };
+
+    let mut observers = Observers::default();
+    observers.on_progress = Some(on_progress);
+    observers.on_node_step = Some(&mut count_step);
+    observers.is_stopped = Some(&is_stopped);
+    let report = scenario.run_observed(seed, observers);
+
+    if is_stopped.load(Ordering::Relaxed) || report.events > EVENTS_MAX {
+        return Err(Error::ChangeTooLarge);
+    }
+    Ok(report)
 }
 
 /// Returns the cause of a failure as far as the recording shows it, or `None` for a leader-based run.
@@ -250,8 +278,8 @@ fn broken_checks(report: &Report) -> String {
     }
 }
 
-/// Returns the results that the page shows side by side.
-fn outcome(report: &Report, lines: &[String]) -> Value {
+/// Returns the results that the page shows side by side, and the values of its controls.
+fn outcome(scenario: &ScenarioFile, report: &Report, lines: &[String]) -> Value {
     let lost = format!("{} of {}", report.lost_writes, report.acked_writes);
     let availability = percent(report.availability).replace(' ', "\u{a0}");
     let put_p99_ms = report.puts.latency.p99_us as f64 / 1e3;
@@ -272,5 +300,6 @@ fn outcome(report: &Report, lines: &[String]) -> Value {
         "digest": report.trace_digest,
         "rows": rows,
         "lines": lines,
+        "controls": changes::controls(scenario),
     })
 }

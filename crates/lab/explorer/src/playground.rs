@@ -150,7 +150,8 @@ impl Playground {
                 let mut what_if = self.explorer(setup, on_progress)?.what_if(&question)?;
                 what_if.scenario.name = "what-if".into();
                 let replay = what_if.replay_command("what-if.toml");
-                json!({ "file": "what-if.toml", "text": what_if.to_file(&replay), "replay": replay })
+                let text = what_if.to_file(&replay);
+                json!({ "file": "what-if.toml", "text": text, "replay": replay, "lines": what_if.descriptions })
                     .to_string()
             }
             name => self

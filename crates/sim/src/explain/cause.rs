@@ -5,6 +5,10 @@
 //! fault that blocked it. A rule states only what the recording shows, and knows nothing about planted bugs.
 //! If it does not find the event it is looking for, the chain ends with the last events of the key.
 //!
+//! Comparing runs with and without a fault would not find the chain: a crash changes everything after it, and
+//! many failures need no fault. A fault is blamed only if it changed a copy of the write, or was active where and
+//! when a message was lost.
+//!
 //! Throughout the submodules, a function that adds sentences returns `Option<()>`, so that it can use `?` on
 //! each search of the recording. `Some(())` means that its explanation is complete. `None` means that it does
 //! not apply or could not finish; any sentences that it has added by then remain.

@@ -1,10 +1,11 @@
 //! The report as a single HTML page with all data and scripts embedded. It needs no network access and no
-//! build step.
+//! build step: its scripts are ordinary modules that ESLint and TypeScript check directly.
 
 mod clocks;
 mod close_ups;
 mod data;
 mod head;
+mod wording;
 
 use std::io::{self, Write};
 
@@ -25,6 +26,7 @@ const STYLE: &str = concat!(
     include_str!("web/style.css"),
     include_str!("web/ring.css"),
     include_str!("web/close_up.css"),
+    include_str!("web/phone.css"),
     include_str!("web/projector.css")
 );
 
@@ -47,6 +49,8 @@ const MODULES: &[&str] = &[
     include_str!("web/details.js"),
     include_str!("web/backend.js"),
     include_str!("web/worker.js"),
+    include_str!("web/changed_run.js"),
+    include_str!("web/settings.js"),
     include_str!("web/what_if.js"),
     include_str!("web/ring_story.js"),
     include_str!("web/ring_picture.js"),

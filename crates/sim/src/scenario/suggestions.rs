@@ -21,7 +21,7 @@ const LISTED_MAX: usize = 16;
 ///
 /// serde lists the fields of a type when it rejects an unknown one. This function therefore parses the
 /// section with the made-up key `?`, and takes the list from the error.
-fn keys_of(section: &str) -> Vec<&'static str> {
+pub(super) fn keys_of(section: &str) -> Vec<&'static str> {
     let tables = match section {
         "" => vec![String::new()],
         "workload" => KINDS.iter().map(|kind| format!("[workload.{kind}]")).collect(),

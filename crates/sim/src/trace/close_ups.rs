@@ -46,7 +46,7 @@ pub(crate) struct KnownMember {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Liveness {
     Alive,
-    Suspect,
+    Suspected,
     Down,
 }
 

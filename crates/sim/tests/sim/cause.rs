@@ -192,7 +192,7 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     (
         "clock-ahead",
         &[
-            "(last-write-wins)",
+            "(`last_write_wins`)",
             "the clock of n2 was 3.000 s ahead",
             "came from the fault at 1.000 s (n2's clock jumps 3 s ahead)",
         ],

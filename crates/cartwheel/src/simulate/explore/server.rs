@@ -234,5 +234,5 @@ pub fn save(mut what_if: WhatIf, directory: &Path) -> Result<Value> {
 
     rerun::check(&path, &text, &what_if.scenario, &what_if.report);
     print_line(&format!("saved         {replay}"));
-    Ok(json!({ "file": path.display().to_string(), "replay": replay }))
+    Ok(json!({ "file": path.display().to_string(), "replay": replay, "lines": what_if.descriptions }))
 }

@@ -71,7 +71,7 @@ fn a_change_need_not_meet_the_minimums_of_a_passing_run_and_ends_with_the_faults
     assert_eq!(outcome["badge"]["passes"], true);
     assert_eq!(
         outcome["lines"][1],
-        "n2 crashes at 4.900 s until all faults end at 5.000 s"
+        "n2 crashes at 4.900 s until all faults end at 6.900 s"
     );
 }
 

@@ -148,7 +148,7 @@ fn by_clock(
         event,
         format!(
             "{opening} and kept {new}, because the bucket keeps only the version with the latest \
-             timestamp (last-write-wins){since}: {stamps}"
+             timestamp (`last_write_wins`){since}: {stamps}"
         ),
     );
 

@@ -193,7 +193,7 @@ pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     cause.tell(
         first,
         format!(
-            "The bucket keeps only the version with the later timestamp (last-write-wins), and both \
+            "The bucket keeps only the version with the later timestamp (`last_write_wins`), and both \
              have the timestamp {stamp}"
         ),
     );

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::clocks::Clocks;
-use super::close_ups;
+use super::{close_ups, wording};
 use crate::trace::fields::Field;
 use crate::trace::recording::{Detail, StepKind};
 use crate::trace::{Lane, MessageKind, MessageOutcome, MessagePurpose, Recording, Step, request_name};
@@ -174,7 +174,7 @@ fn message_columns<'a>(
             .request
             .and_then(|request| requests.get(&request).copied());
         // The lowest three bits hold the purpose.
-        let kind = kinds.intern(message.kind.name()) * 8 + message.purpose as i64;
+        let kind = kinds.intern(wording::kind(message)) * 8 + message.purpose as i64;
 
         columns.push([
             lane_number(recording, message.from),
@@ -229,7 +229,7 @@ fn note_columns<'a>(
             MISSING
         };
 
-        let text = texts.intern((&step.text).into());
+        let text = texts.intern(wording::note(recording, step));
         let keys = key_sets.intern(&step.keys);
         let lane = lane_number(recording, step.lane);
         let at = next_delta(&mut last_at, us(step.at_ns));

@@ -13,7 +13,7 @@ import { duration, seconds } from "./words.js";
 export function factsOf(run, { message, text, what, seq }) {
   if (!message) return [["what", what === "fault" ? `${run.faults.find((fault) => fault.seq === seq)?.name} (${text})` : text]];
   const after = duration(message.heard - message.sent);
-  const fates = { heard: `arrived after ${after}`, unheard: `arrived after ${after}, but the receiver was down` };
+  const fates = { heard: `arrived after ${after}`, unheard: `arrived after ${after}, but the receiver was not running` };
   /** @type {[string, string][]} */
   const facts = [
     [message.kind, `${run.lanes[message.from]} → ${run.lanes[message.to]}`],
@@ -63,7 +63,8 @@ function holdings() {
     return cells;
   });
   const lanes = [...new Set(columns.flatMap((cells) => [...cells.keys()]))].sort((one, other) => one - other);
-  const rows = lanes.map((lane) => [chosen.run.lanes[lane], ...columns.map((cells) => cells.get(lane) ?? "nothing")]);
+  const names = state.runs.reduce((most, run) => (run.nodes > most.nodes ? run : most)).lanes;
+  const rows = lanes.map((lane) => [names[lane], ...columns.map((cells) => cells.get(lane) ?? "nothing")]);
   return rows.length ? [element("h2", {}, `Last stored for ${key}`), table(state.runs.length > 1 ? ["", "A", "B"] : [], rows)] : [];
 }
 

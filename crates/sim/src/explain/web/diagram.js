@@ -40,44 +40,59 @@ export function placeOfKey(run) {
 }
 
 /**
- * Returns the rows from top to bottom, each with its lanes. Lanes without a part in the view have none.
- * @param {Run} run @param {Message[][]} messages @param {Step[][]} steps @param {boolean} hasRibbons
+ * Returns the rows from top to bottom, each with the names of its lanes. The runs share the rows, although one
+ * may have more nodes or clients. Lanes without a part in the view have no row.
+ * @param {Run[]} runs @param {Message[][]} messages @param {Step[][]} steps @param {boolean} hasRibbons
  */
-function rowsOf(run, messages, steps, hasRibbons) {
-  const activity = new Uint32Array(run.lanes.length), { homes = [] } = placeOfKey(run);
-  messages.forEach((some) => some.forEach(({ from, to }) => ((activity[from] += 1), (activity[to] += 1))));
-  steps.flat().forEach((step) => (activity[step.lane] += 1));
-  const lanes = [...run.lanes.keys()].slice(0, -1), clients = lanes.slice(run.nodes).filter((lane) => activity[lane]);
-  const isIdleShown = !state.key && run.nodes <= 9;
-  let nodes = lanes.slice(0, run.nodes).filter((lane) => activity[lane] || homes.includes(lane) || isIdleShown);
+function rowsOf(runs, messages, steps, hasRibbons) {
+  /** @type {Record<string, number>} */
+  const activity = {};
+  runs.forEach((run, index) => {
+    const counts = new Uint32Array(run.lanes.length);
+    messages[index].forEach(({ from, to }) => ((counts[from] += 1), (counts[to] += 1)));
+    steps[index].forEach((step) => (counts[step.lane] += 1));
+    run.lanes.forEach((name, lane) => (activity[name] = (activity[name] ?? 0) + counts[lane]));
+  });
+  const allNodes = [...new Set(runs.flatMap((run) => run.lanes.slice(0, run.nodes)))];
+  const allClients = [...new Set(runs.flatMap((run) => run.lanes.slice(run.nodes, -1)))];
+  const homes = runs.flatMap(homesOfKey), clients = allClients.filter((name) => activity[name]);
+
+  const isIdleShown = !state.key && allNodes.length <= 9;
+  let nodes = allNodes.filter((name) => activity[name] || homes.includes(name) || isIdleShown);
   if (hasRibbons) nodes = nodes.sort((one, other) => activity[other] - activity[one]).slice(0, NODES_MAX);
-  nodes.sort((one, other) => run.lanes[one].localeCompare(run.lanes[other], "en", { numeric: true }));
-  /** @param {number} lane */
-  const row = (lane) => ({ name: run.lanes[lane], role: homes.includes(lane) ? "home" : "", lanes: [lane] });
+  nodes.sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
+  /** @param {string} name */
+  const row = (name) => ({ name, lanes: [name] });
   const areJoined = clients.length > (hasRibbons ? 1 : NODES_MAX / 2);
-  const rows = [...(areJoined ? [{ name: "clients", role: "", lanes: clients }] : clients.map(row)), ...nodes.map(row)];
-  const idle = [[lanes.length - run.nodes - clients.length, "client"], [run.nodes - nodes.length, "node"]];
+  const rows = [...(areJoined ? [{ name: "clients", lanes: clients }] : clients.map(row)), ...nodes.map(row)];
+  const idle = [[allClients.length - clients.length, "client"], [allNodes.length - nodes.length, "node"]];
   return { rows, folded: idle.filter(([count]) => count).map(([count, noun]) => counted(Number(count), String(noun))).join(" and ") };
 }
+
+/** @param {Run} run */
+const homesOfKey = (run) => (placeOfKey(run).homes ?? []).map((lane) => run.lanes[lane]);
 
 export function drawDiagrams() {
   if (state.view !== "timeline") return;
   const { runs } = state, messages = runs.map(messagesInView), hasRibbons = messages.some((some) => some.length > ARROWS_MAX);
   const steps = runs.map((run) => (hasRibbons ? [] : stepsInView(run)));
-  const { rows, folded } = rowsOf(runs[0], messages, steps, hasRibbons);
+  const { rows, folded } = rowsOf(runs, messages, steps, hasRibbons);
   const laneHeight = Math.round(Math.max(22, Math.min(runs.length > 1 ? 62 : 90, (runs.length > 1 ? 250 : hasRibbons ? 300 : 400) / rows.length)));
-  const height = TOP + Math.max(1, rows.length) * laneHeight + BOTTOM, y = runs[0].lanes.map(() => 0);
-  rows.forEach((row, index) => row.lanes.forEach((lane) => (y[lane] = TOP + (index + 0.55) * laneHeight)));
+  const height = TOP + Math.max(1, rows.length) * laneHeight + BOTTOM;
+  const places = new Map(rows.flatMap((row, index) => row.lanes.map((name) => [name, TOP + (index + 0.55) * laneHeight])));
   byId("title-b").hidden = byId("diagram-b").hidden = runs.length === 1;
   byId("title-a").textContent = runs.length > 1 ? "A · original run" : "";
   sheets.length = 0;
   runs.forEach((run, index) => {
     const { pen, width } = penOf(byId(`diagram-${"ab"[index]}`), height);
+    const y = run.lanes.map((name) => places.get(name) ?? 0), homes = homesOfKey(run);
+    byId(`diagram-${"ab"[index]}`).ariaDescription = `Lanes: ${rows.map((row) => row.name).join(", ")}`;
     const sheet = { pen, axis: axisOf(width), y, run, taken: [], messages: hasRibbons ? [] : messages[index], steps: steps[index] };
-    for (const { name, role, lanes: [lane] } of rows) {
-      write(pen, name, 0, y[lane] - (role ? 5 : 0), { isBold: true, room: LEFT - 4 });
-      write(pen, role, 0, y[lane] + 7, { name: "faint" });
-      box(pen, "lane", 1, LEFT, y[lane], width - LEFT, 1);
+    for (const { name, lanes } of rows) {
+      const place = places.get(lanes[0]) ?? 0, role = homes.includes(name) ? "home" : "";
+      write(pen, name, 0, place - (role ? 5 : 0), { isBold: true, room: LEFT - 4 });
+      write(pen, role, 0, place + 7, { name: "faint" });
+      box(pen, "lane", 1, LEFT, place, width - LEFT, 1);
     }
     pen.beginPath();
     pen.rect(LEFT - 4, 0, width, height);
@@ -130,7 +145,7 @@ function drawFaults(sheet, hasRibbons) {
     const left = Math.max(LEFT, axis.x(from)), right = Math.min(axis.width, axis.x(to));
     if (right < left) continue;
     box(pen, "line", 1, left, y[lane] - 7, Math.max(2, right - left), 14);
-    write(pen, "down", left + 9, y[lane], { name: "faint", room: right - left > 44 ? 44 : 0 });
+    write(pen, "not running", left + 9, y[lane], { name: "faint", room: right - left > 90 ? 90 : 0 });
   }
   for (const fault of run.faults.filter(({ at }) => axis.parts.some((part) => part.from <= at && at <= part.to))) {
     const x = axis.x(fault.at), places = placesOfFault(sheet, fault.nodes);

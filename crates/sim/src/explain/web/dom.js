@@ -23,12 +23,32 @@ export function button(action, attributes, ...children) {
   return made;
 }
 
+/** Splits a text at its `code spans`, which get the odd indexes. @param {string} text */
+const splitAtCode = (text) => text.split(/`([^`\n]+)`/);
+
+/** @param {string} text */
+export const codeSpans = (text) => splitAtCode(text).filter((_, index) => index % 2);
+
+/** Sets the `code spans` of a text as code. @param {string} text @returns {Child[]} */
+export const prose = (text) => splitAtCode(text).map((part, index) => (index % 2 ? element("code", {}, part) : part));
+
 /** @param {Child[]} items */
-export const list = (items) => element("ul", {}, ...items.map((item) => element("li", {}, item)));
+export const list = (items) => element("ul", {}, ...items.map((item) => element("li", {}, ...(typeof item === "string" ? prose(item) : [item]))));
+
+/** Gives a menu the options 1 to `count`. Refilling it without need would close it. @param {string} id @param {number} count @param {string} [prefix] */
+export function showNumbered(id, count, prefix = "") {
+  if (byId(id).childElementCount === count) return;
+  const selected = Number(field(id).value);
+  byId(id).replaceChildren(...Array.from({ length: count }, (_, index) => element("option", { value: String(index + 1) }, `${prefix}${index + 1}`)));
+  if (selected >= 1 && selected <= count) field(id).value = String(selected);
+}
 
 /** @param {[Child, Child][]} pairs */
 export const definitions = (pairs) =>
   element("dl", {}, ...pairs.flatMap(([term, value]) => [element("dt", {}, term), element("dd", {}, value)]));
+
+/** Lets a line break between the words of a name such as `NoLostAck`. @param {string} text */
+const breakable = (text) => text.split(/(?<=[a-z])(?=[A-Z])/).flatMap((part, index) => (index ? [element("wbr"), part] : [part]));
 
 /**
  * Rows whose cells differ are highlighted and marked with ≠.
@@ -37,7 +57,7 @@ export const definitions = (pairs) =>
 export function table(head, rows) {
   const body = rows.map(([name, ...cells]) => {
     const differs = new Set(cells).size > 1;
-    const row = [element("th", {}, differs ? `${name} ≠` : name), ...cells.map((cell) => element("td", {}, cell))];
+    const row = [element("th", {}, differs ? `${name} ≠` : name), ...cells.map((cell) => element("td", {}, ...breakable(cell)))];
     return element("tr", differs ? { class: "differs" } : {}, ...row);
   });
   return element("table", {}, element("tr", {}, ...head.map((name) => element("th", {}, name))), ...body);

@@ -1,6 +1,6 @@
 // The playground's editor for scenarios, which marks the line of an error.
 
-import { byId, element, field } from "./dom.js";
+import { byId, element, field, prose } from "./dom.js";
 import { SimulatorError } from "./worker.js";
 
 const LINE_HEIGHT = 18;
@@ -23,7 +23,7 @@ export function numberLines(marked) {
 export function showProblem(error) {
   const line = error instanceof SimulatorError ? error.line : 0;
   const message = error instanceof Error ? error.message : String(error ?? "");
-  byId("problem").textContent = message.replace(/^scenario:(\d+):/, "Line $1:");
+  byId("problem").replaceChildren(...prose(message.replace(/^scenario:(\d+):/, "Line $1:")).filter(Boolean));
   byId("text").setAttribute("aria-invalid", String(line > 0));
   numberLines(line);
   return line;

@@ -2,7 +2,8 @@
 
 import { element } from "./dom.js";
 import { colourOf } from "./ring_picture.js";
-import { beliefAbout, isDownAt, viewOn } from "./ring_story.js";
+import { beliefAbout, viewOn } from "./ring_story.js";
+import { isDownAt } from "./run.js";
 import { counted } from "./words.js";
 
 /** @import { CloseUp, CloseUpData } from "./close_up.js" */
@@ -16,7 +17,7 @@ import { counted } from "./words.js";
  * @property {string} version The ring's identity. Two rings can have the same epoch.
  * @property {string} phase
  * @property {number[]} owners
- * @property {{lane: number, status: string, liveness: "alive" | "suspect" | "down"}[]} members
+ * @property {{lane: number, status: string, liveness: "alive" | "suspected" | "down"}[]} members
  */
 
 /** Describes the first disagreement among the running nodes. @param {Run} run @param {number[]} lanes @param {number} time */
@@ -35,10 +36,17 @@ function membershipCaption(run, lanes, time) {
   if (current.length < views.length) return `Ring ${newest.epoch} has reached ${share(current)}.`;
 
   for (const lane of lanes) {
-    const doubters = views.filter((view) => ["suspect", "down"].includes(beliefAbout(view, lane)));
-    const isDown = isDownAt(run, lane, time);
-    if (doubters.length) return `${run.lanes[lane]} is ${isDown ? "down, and" : "running, but"} suspected by ${share(doubters)}.`;
-    if (isDown && views.some((view) => beliefAbout(view, lane) === "up")) return `${run.lanes[lane]} is down, but no node has noticed yet.`;
+    const name = run.lanes[lane], isDown = isDownAt(run, lane, time);
+    const holding = (/** @type {string} */ belief) => views.filter((view) => beliefAbout(view, lane) === belief);
+    const doubts = [];
+    if (holding("down").length) doubts.push(`marked as down by ${share(holding("down"))}`);
+    if (holding("suspected").length) doubts.push(`suspected by ${share(holding("suspected"))}`);
+    if (doubts.length) return `${name} is ${isDown ? "not running, and is" : "running, but is"} ${doubts.join(", and ")}.`;
+    if (isDown && holding("up").length) return `${name} is not running, but no node has it marked as down.`;
+  }
+
+  for (const lane of lanes) {
+    if (new Set(views.map((view) => beliefAbout(view, lane))).size > 1) return `The news of ${run.lanes[lane]}'s status is still spreading.`;
   }
   return `All running nodes know the same members, and have ring ${newest.epoch}.`;
 }
@@ -59,7 +67,7 @@ function drawBeliefs(run, views, lanes, lane, time) {
   const before = views.findLast((earlier) => earlier.lane === lane && earlier.at < view.at);
   const compared = isLatest && before ? before : view;
   const isDown = isDownAt(run, lane, time);
-  if (isDown) name.append(element("small", { class: "red" }, "is down"));
+  if (isDown) name.append(element("small", { class: "red" }, "not running"));
   else if (compared !== view && view.peer !== null) name.append(element("small", {}, `from ${run.lanes[view.peer]}`));
 
   const cells = lanes.map((member) => {
@@ -90,7 +98,7 @@ export function membershipCloseUp(run, data) {
       element("p", { class: "caption" }, membershipCaption(run, lanes, time)),
       element("div", { class: "beliefs" }, element("table", {}, element("tr", {}, element("th", {}, "about"), ...titles), ...rows)),
       element("p", { class: "faint" },
-        "Each row is one node's view, and ? is a node that it has not heard of. The latest news is outlined. The bar shows who owns the partitions in that node's ring, and is pale if a newer ring exists."),
+        "Each row is one node's view, in which ? is an unknown node, up is a member that answers, and down is one that answers neither directly nor through others. The latest news is outlined. The bar shows who owns the partitions in that node's ring, and is pale if a newer ring exists."),
     ];
   }
   return { events: [...messages, ...notes], draw };

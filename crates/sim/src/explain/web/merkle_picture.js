@@ -101,12 +101,13 @@ function treeColumns(keys, preferred) {
   return chosen.sort((one, other) => parseInt(one.leaf, 16) - parseInt(other.leaf, 16));
 }
 
-/** @param {Run} run @param {Descent} descent @param {Copy[][]} sides */
-function treeCaption(run, { turns, found }, [own, other]) {
+/** @param {Run} run @param {Descent} descent @param {number[]} pair @param {Copy[][]} sides */
+function treeCaption(run, { turns, found }, pair, [own, other]) {
   const areEqual = hashBelow(own, "") === hashBelow(other, "");
   if (areEqual && found.length) return `Repaired: ${found.map(withoutBucket).join(", ")}. The hashes agree again, up to the root.`;
   if (turns.length) return describeTurn(run, turns);
-  return areEqual ? "Both replicas store the same data, so their trees are equal." : "A key that differs changes every hash above it. No exchange has noticed yet.";
+  const names = pair.map((lane) => run.lanes[lane]).join(" and ");
+  return areEqual ? `${names} store the same data, so their trees are equal.` : "A key that differs changes every hash above it. No exchange has noticed yet.";
 }
 
 /** Lists the latest exchanges with their cost so far. @param {Run} run @param {Exchange[]} exchanges @param {number} time */
@@ -155,7 +156,7 @@ export function merkleCloseUp(run, data, key) {
     const trees = pair.map((lane, side) => drawTree({ name: run.lanes[lane], own: sides[side], other: sides[1 - side], columns, descent, selected: key }));
     return [
       element("h2", {}, `Merkle trees of partition ${partition}`),
-      element("p", { class: "caption" }, treeCaption(run, descent, sides)),
+      element("p", { class: "caption" }, treeCaption(run, descent, pair, sides)),
       element("div", { class: "trees" }, ...trees),
       treeLegend(keys.size - columns.length),
       exchangeLog(run, exchanges, time),

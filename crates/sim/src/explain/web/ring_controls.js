@@ -1,61 +1,67 @@
-// The controls beside the ring that send a request, and change N, R and W.
+// The controls beside the ring that send a request and change N, R and W, and where the ring goes after a change.
 
-import { button, byId, element, field } from "./dom.js";
-import { playFrom } from "./ring_player.js";
+import { button, byId, element, field, showNumbered } from "./dom.js";
+import { pauseAt, playFrom } from "./ring_player.js";
 import { busiestKey } from "./ring_story.js";
-import { moment, state, views } from "./state.js";
-import { addChange, changedQuorums, complain } from "./what_if.js";
+import { moment, state } from "./state.js";
+import { addChange, complain, followChanges, say, undo } from "./what_if.js";
 
-/**
- * @typedef {{n: number, r: number, w: number}} Quorums
- * @typedef {{nodes: number, keys: string[], quorums: Quorums}} Controls `keys` is empty if no request can be added.
- */
+/** @import { Change, Controls } from "./changed_run.js" */
+/** @import { Action } from "./what_if.js" */
 
 const QUORUM_NAMES = /** @type {const} */ (["n", "r", "w"]);
 const QUORUM_TITLES = { n: "Replicas of each key", r: "Replies that a get waits for", w: "Replies that a put waits for" };
 
-/** @param {number} count @param {string} [prefix] */
-const numberedOptions = (count, prefix = "") =>
-  Array.from({ length: count }, (_, index) => element("option", { value: String(index + 1) }, `${prefix}${index + 1}`));
+/** The keys to which the reader can send requests. @type {string[]} */
+let clientKeys = [];
 
-/** @param {"get" | "put"} kind @param {string[]} keys */
-async function sendRequest(kind, keys) {
-  const key = keys.indexOf(state.key || busiestKey(state.runs[0]));
-  if (key < 0) return complain(`Choose one of the clients' keys, such as ${keys[0]}.`);
-  const at_us = Math.max(0, moment());
-  if (await addChange({ kind, key, node: Number(field("coordinator").value), at_us })) playFrom(at_us);
+/** @param {"get" | "put"} kind */
+function sendRequest(kind) {
+  const key = clientKeys.indexOf(state.key || busiestKey(state.runs[0]));
+  if (key < 0) return complain(`Choose one of the clients' keys, such as ${clientKeys[0]}.`);
+  addChange({ kind, key, node: Number(field("coordinator").value), at_us: Math.max(0, moment()) });
 }
 
-/** @param {Quorums} quorums @param {number} nodes */
-function showQuorums(quorums, nodes) {
+/** @param {Controls} controls */
+function showRingControls({ nodes, keys, quorums }) {
+  clientKeys = keys;
+  byId("requests").hidden = !keys.length;
+  showNumbered("coordinator", nodes, "n");
   for (const name of QUORUM_NAMES) {
-    byId(`quorum-${name}`).replaceChildren(...numberedOptions(name === "n" ? nodes : quorums.n));
+    showNumbered(`quorum-${name}`, name === "n" ? nodes : quorums.n);
     field(`quorum-${name}`).value = String(quorums[name]);
   }
 }
 
-/** @param {Controls} controls */
-export function startControls({ nodes, keys, quorums }) {
-  let shown = quorums;
-  const current = () => changedQuorums() ?? quorums;
-  const labels = QUORUM_NAMES.map((name) =>
-    element("label", { title: QUORUM_TITLES[name] }, `${name.toUpperCase()} `, element("select", { id: `quorum-${name}` })));
-  const menus = element("p", { class: "row" }, ...labels);
-  menus.onchange = async () => {
-    const [n, r, w] = QUORUM_NAMES.map((name) => Number(field(`quorum-${name}`).value));
-    if (await addChange({ kind: "quorums", n, r: Math.min(r, n), w: Math.min(w, n) })) playFrom(0);
-    else showQuorums(current(), nodes);
-  };
-  const requests = element("p", { class: "row" },
-    button(() => sendRequest("put", keys), { id: "send-put", title: "Read the key, then write it" }, "Put"),
-    button(() => sendRequest("get", keys), { id: "send-get", title: "Read the key" }, "Get"),
-    element("label", {}, "to ", element("select", { id: "coordinator", "aria-label": "Send to" }, ...numberedOptions(nodes, "n"))));
-  byId("ring-controls").append(keys.length ? requests : "", menus);
-  showQuorums(shown, nodes);
-  // Undo and links change the quorums too. Refilling the menus in every frame would close an open one.
-  views.push(() => {
-    if (shown === current()) return;
-    shown = current();
-    showQuorums(shown, nodes);
+/** Returns whether `change` is a fault that no request meets, so that the ring would show no effect. @param {Change} change */
+function isUnnoticed(change) {
+  if (!("lasts_ms" in change) || !clientKeys.length || field("gossip").checked || state.closeUp === "members") return false;
+  const until = change.at_us + change.lasts_ms * 1e3;
+  return !state.runs[state.runs.length - 1].all.requests.some(({ began, ended }) => began < until && change.at_us < ended);
+}
+
+/** @param {Action} action */
+function followAction(action) {
+  if (state.view !== "ring") return;
+  if ("undone" in action) return pauseAt(action.undone?.playhead ?? state.playhead);
+
+  const at = "at_us" in action.added ? action.added.at_us : 0;
+  if (!isUnnoticed(action.added)) return playFrom(at);
+  pauseAt(at);
+  say("No client sends a request during this fault. Press Put or Get to send one now.");
+}
+
+export function startControls() {
+  const menus = QUORUM_NAMES.map((name) => {
+    const menu = element("select", { id: `quorum-${name}` });
+    menu.onchange = () => addChange({ kind: "quorums", [name]: Number(field(menu.id).value) });
+    return element("label", { title: QUORUM_TITLES[name] }, `${name.toUpperCase()} `, menu);
   });
+  byId("ring-controls").append(
+    element("p", { class: "row", id: "requests" },
+      button(() => sendRequest("put"), { id: "send-put", title: "Read the key, then write it" }, "Put"),
+      button(() => sendRequest("get"), { id: "send-get", title: "Read the key" }, "Get"),
+      element("label", {}, "to ", element("select", { id: "coordinator", "aria-label": "Send to" }))),
+    element("p", { class: "row" }, ...menus, button(undo, { id: "ring-undo" }, "Undo")));
+  followChanges({ onAsked: () => pauseAt(state.playhead), onControls: showRingControls, onShown: followAction });
 }

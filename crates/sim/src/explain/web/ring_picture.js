@@ -1,7 +1,8 @@
 // Draws the ring at one moment: its partitions, a key's preference list, what each node stores, and the
 // messages in flight.
 
-import { beliefAbout, inFlight, isCut, isDownAt, isPaused, labelOf, storedOn, viewOn } from "./ring_story.js";
+import { beliefAbout, inFlight, isCut, isPaused, labelOf, storedOn, viewOn } from "./ring_story.js";
+import { isDownAt, isUnstartedAt } from "./run.js";
 
 /** @import { Story } from "./ring_story.js" */
 /** @import { Ring } from "./run.js" */
@@ -118,7 +119,7 @@ function drawNode(story, layout, lane, time, { homes, fallbacks }) {
   const [x, y] = placeOf(layout, lane);
   const { run } = story;
   const isDown = isDownAt(run, lane, time);
-  const halt = isDown ? "down" : isPaused(run, lane, time) ? "paused" : "";
+  const halt = isDown ? "not running" : isUnstartedAt(run, lane, time) ? "not started" : isPaused(run, lane, time) ? "paused" : "";
   const role = homes.includes(lane) ? "primary" : fallbacks.includes(lane) ? "fallback" : "";
   const rank = role ? `${role} ${(role === "primary" ? homes : fallbacks).indexOf(lane) + 1}` : "";
   const { versions, clocks, siblings, hints, isInDoubt } = storedOn(story, lane, time);
@@ -149,7 +150,7 @@ function drawNodeView({ run }, layout, lane, time) {
     svgCard(layout, lane, { class: isDown ? "card down" : "card", style: view ? `stroke: ${colourOf(lane)}` : "" }),
     svg("text", { x, y: y - 15 }, svg("tspan", { class: "strong" }, run.lanes[lane]), note),
   ];
-  if (isDown) return [...shapes, svgText("down", [x, y + 13], "warning")];
+  if (isDown) return [...shapes, svgText("not running", [x, y + 13], "warning")];
   if (!view) return [...shapes, svgText("not started", [x, y + 13], "small")];
 
   const pitch = Math.min(22, (CARD.width - 8) / run.nodes);

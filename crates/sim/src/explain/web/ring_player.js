@@ -2,10 +2,10 @@
 
 import { address, setAddress } from "./address.js";
 import { closeUpAddress, drawCloseUp, openCloseUp } from "./close_up.js";
-import { byId, element, field } from "./dom.js";
+import { byId, element, field, prose } from "./dom.js";
 import { choose, chooseKey } from "./moves.js";
 import { drawScene, layoutOf, pairsOf, placeOf, svg, svgCard, svgLine, svgTarget } from "./ring_picture.js";
-import { busiestKey, explainPlacement, isStored, narrate, playingTime, simulatedTime, storyOf } from "./ring_story.js";
+import { busiestKey, explainPlacement, isStored, narrateMoment, playingTime, simulatedTime, storyOf } from "./ring_story.js";
 import { lowerBound } from "./run.js";
 import { changed, state } from "./state.js";
 import { addFault, canChange } from "./what_if.js";
@@ -19,6 +19,7 @@ import { seconds } from "./words.js";
 /** @import { Head } from "./why.js" */
 
 const NARRATED_MAX = 6;
+const SIMULTANEOUS_MAX = 12;
 
 const player = {
   isPlaying: false,
@@ -68,7 +69,7 @@ export function drawRing() {
   const cards = state.closeUp === "members" && story.run.closeUps ? "views" : "versions";
   byId("scene").replaceChildren(...drawScene(story, layout, state.playhead, cards));
   drawCloseUp(closeUp, state.playhead);
-  byId("ring-run").hidden = story.run === state.runs[0];
+  byId("ring-run").hidden = !byId("title-b").textContent;
   byId("ring-run").textContent = byId("title-b").textContent;
   const label = player.isPlaying ? "Pause " : "Play ";
   if (byId("play").firstChild?.textContent !== label) byId("play").replaceChildren(label, element("kbd", {}, "P"));
@@ -91,13 +92,14 @@ export function drawRing() {
 function showNarration(story) {
   const { steps } = story;
   const lines = [];
-  const end = lowerBound(steps, Math.floor(state.playhead) + 1, (step) => step.at);
-  let latest = NaN;
-  for (let index = end - 1; index >= 0 && lines.length < NARRATED_MAX; index -= 1) {
-    const words = narrate(story, steps[index]);
-    if (!words) continue;
-    if (!lines.length) latest = steps[index].at;
-    lines.push(element("li", { class: steps[index].at === latest ? "now" : "" }, words));
+  // Each moment is told in full, because the picture shows all that happens in it.
+  for (let end = lowerBound(steps, Math.floor(state.playhead) + 1, (step) => step.at); end > 0 && lines.length < NARRATED_MAX; ) {
+    const first = lowerBound(steps, steps[end - 1].at, (step) => step.at);
+    const sentences = narrateMoment(story, steps.slice(first, end)).toReversed();
+    /** @type {string} */
+    const style = lines.length ? "" : "now";
+    lines.push(...sentences.slice(0, lines.length ? NARRATED_MAX - lines.length : SIMULTANEOUS_MAX).map((words) => element("li", { class: style }, words)));
+    end = first;
   }
   byId("narration").replaceChildren(...lines);
 }
@@ -144,6 +146,12 @@ export function seek(time) {
   changed();
 }
 
+/** Moves the ring to a simulated time, and stops there. @param {number} time */
+export function pauseAt(time) {
+  player.isPlaying = false;
+  seek(time);
+}
+
 /** Moves the ring to a simulated time, and plays from there. @param {number} time */
 export function playFrom(time) {
   seek(time);
@@ -179,13 +187,14 @@ export function ringAddress() {
 export function startRing(head) {
   const [run] = state.runs;
   const paragraphs = head.about.split("\n\n").filter(Boolean);
-  byId("ring-about").append(...paragraphs.map((text) => element("p", { class: text.startsWith("Try it:") ? "exercise" : "" }, text)));
+  byId("ring-about").append(...paragraphs.map((text) => element("p", { class: text.startsWith("Try it:") ? "exercise" : "" }, ...prose(text))));
   byId("legend").toggleAttribute("open", !isLesson(head));
   byId("to-ring").onclick = () => showView("ring");
   byId("to-timeline").onclick = () => showView("timeline");
   byId("projector").onclick = () => showProjector(!("projector" in document.body.dataset));
   if (address.has("projector")) showProjector(true);
   byId("play").onclick = togglePlaying;
+  byId("rewind").onclick = () => pauseAt(currentStory().story.times[0]);
   byId("step-back").onclick = () => stepRing(-1);
   byId("step-forth").onclick = () => stepRing(1);
   field("position").oninput = () => seek(simulatedTime(currentStory().story, field("position").valueAsNumber));

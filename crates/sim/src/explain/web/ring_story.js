@@ -161,9 +161,6 @@ export function beliefAbout(view, lane) {
   return member.status === "member" ? "up" : member.status;
 }
 
-/** @param {Run} run @param {number} lane @param {number} time */
-export const isDownAt = (run, lane, time) => run.downs.some(([node, from, until]) => node === lane && from <= time && (time < until || until >= run.end));
-
 /** Compares the key's primary replicas with those of the clockwise rule. @param {Story} story @param {number} time */
 export function explainPlacement({ run, key }, time) {
   const index = run.rings.findLastIndex((each) => each.at <= Math.max(0, time));
@@ -198,6 +195,7 @@ export function isPaused(run, lane, time) {
 const MESSAGE_NAMES = {
   "answer": "response", "read-reply": "reply", "write-reply": "ack", "compare": "Merkle hashes", "differ": "these differ",
   "keys": "key hashes", "keys-differ": "differing keys", "gossip-state": "gossip", "gossip-digest": "gossip digest", "swim": "probe",
+  "no-quorum": "no quorum",
 };
 
 /** Returns the kind of a message, with the versions that it carries. @param {Message} message */
@@ -207,13 +205,31 @@ export function labelOf({ kind, text }) {
   return `${MESSAGE_NAMES[kind] ?? kind} ${/^(\[w[^\]]*\]|w\d+)/.exec(text)?.[0] ?? ""}`.trim();
 }
 
-/** Describes an event in a sentence. Arrivals get none, because the picture shows them. @param {Story} story @param {Step} step */
-export function narrate(story, { what, message, lane, text, seq, keys }) {
+/** Describes an event that is no message. @param {Story} story @param {Step} step */
+function narrateNote(story, { what, lane, text, seq, keys }) {
   const { run } = story;
   if (what === "fault") return run.faults.find((fault) => fault.seq === seq)?.name ?? text;
   if (what === "peace") return "The clients stop, and the simulator reads every key to check it.";
   const otherKey = keys.length && !keys.includes(story.key) ? ` (${keys[0]})` : "";
-  if (!message) return `${run.lanes[lane]} ${nameDots(story, text.replace(/ as n\S+:\d+/, ""))}${otherKey}`;
-  const fate = message.fate === "lost" || message.fate === "unheard" ? " (lost)" : "";
-  return what === "send" ? `${run.lanes[message.from]} → ${run.lanes[message.to]}: ${labelOf(message)}${fate}` : "";
+  return `${run.lanes[lane]} ${nameDots(story, text.replace(/ as n\S+:\d+/, ""))}${otherKey}`;
+}
+
+/**
+ * Describes the events of one moment. Equal messages of a node share a sentence. Arrivals get none, because the
+ * picture shows them.
+ * @param {Story} story @param {Step[]} steps
+ */
+export function narrateMoment(story, steps) {
+  const { lanes } = story.run;
+  /** @param {Message} message */
+  const wordsOf = (message) => labelOf(message) + (message.fate === "lost" || message.fate === "unheard" ? " (lost)" : "");
+  const told = steps.filter(({ message, what }) => !message || what === "send");
+  const groups = Map.groupBy(told, (step) => (step.message ? `${step.lane} ${wordsOf(step.message)}` : step));
+
+  return [...groups.values()].map((group) => {
+    const [{ message, lane }] = group;
+    if (!message) return narrateNote(story, group[0]);
+    const receivers = new Set(group.flatMap((step) => (step.message ? lanes[step.message.to] : [])));
+    return `${lanes[lane]} → ${[...receivers].join(", ")}: ${wordsOf(message)}`;
+  });
 }

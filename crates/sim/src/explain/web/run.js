@@ -131,17 +131,25 @@ export function stepWith(run, seq) {
   return step?.seq === seq ? step : undefined;
 }
 
+/** Returns whether the process of a node is not running. @param {Run} run @param {number} lane @param {number} time */
+export const isDownAt = (run, lane, time) => run.downs.some(([node, from, until]) => node === lane && from <= time && (time < until || until >= run.end));
+
+/** Returns whether a spare node has yet to start. Only a run with close-ups records that. @param {Run} run @param {number} lane @param {number} time */
+export const isUnstartedAt = (run, lane, time) => run.closeUps?.views.every((view) => view.lane !== lane || view.at > Math.max(0, time)) ?? false;
+
 /**
  * Marks the steps that occur in only one of two runs. Faults are skipped: they are the change, not its effect.
  * @param {Run[]} runs
  */
 export function markDifferences(runs) {
   const steps = runs.map((run) => run.all.steps.filter((step) => step.what !== "fault"));
-  /** @param {Step} one @param {Step} other */
-  const isSame = (one, other) =>
-    one.at === other.at && one.lane === other.lane && one.what === other.what && one.text === other.text &&
-    one.keys[0] === other.keys[0] && one.message?.to === other.message?.to && one.message?.fate === other.message?.fate;
   steps.forEach((own, index) => {
+    // The runs can have different numbers of nodes and clients.
+    const otherLanes = runs[index].lanes.map((name) => runs[1 - index].lanes.indexOf(name));
+    /** @param {Step} one @param {Step} other */
+    const isSame = (one, other) =>
+      otherLanes[one.lane] === other.lane && one.what === other.what && one.text === other.text && one.keys[0] === other.keys[0] &&
+      (one.message && otherLanes[one.message.to]) === other.message?.to && one.message?.fate === other.message?.fate;
     const others = steps[1 - index];
     let first = 0;
     for (const step of own) {

@@ -64,11 +64,11 @@ async function start() {
     showHead({ ...head, badge: (head.explorer?.outcome ?? head).badge });
     showWhy();
     createCharts();
+    if (head.explorer) startControls();
     const restored = head.explorer && startExplorer(head.explorer);
     startCloseUps(closeUpOfLesson(head.title));
     startRing(head);
     if (head.explorer) linkLessons(head.title, data.playground ? openInPlayground : openOnServer);
-    if (head.explorer) startControls(head.explorer.controls);
     listen(Boolean(head.explorer));
     // These two use the address, which must be up to date.
     ["share", "download"].forEach((id) => byId(id).addEventListener("click", updateAddress, { capture: true }));

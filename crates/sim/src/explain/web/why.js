@@ -1,6 +1,6 @@
 // The left column: the cause of a failure or the faults of a passing run, and the verdict with its caveats.
 
-import { button, byId, definitions, element, list } from "./dom.js";
+import { button, byId, definitions, element, list, prose } from "./dom.js";
 import { choose, chooseSentence, zoomToChosen } from "./moves.js";
 import { stepWith } from "./run.js";
 import { state } from "./state.js";
@@ -26,8 +26,8 @@ import { counted, duration, seconds } from "./words.js";
 
 /** @param {string} prefix @param {{badge: Badge}} run */
 export const badge = (prefix, { badge: { passes, label, headline } }) =>
-  label === "not checked" ? element("span", { class: "badge" }, headline) :
-  element("span", { class: `badge ${passes ? "green" : "red"}` }, `${prefix}${passes ? "✓" : "✗"} ${headline}`);
+  label === "not checked" ? element("span", { class: "badge" }, ...prose(headline)) :
+  element("span", { class: `badge ${passes ? "green" : "red"}` }, ...prose(`${prefix}${passes ? "✓" : "✗"} ${headline}`));
 
 /** @param {Head} head */
 export const isLesson = (head) => head.title.startsWith("lesson-");
@@ -36,17 +36,17 @@ export const isLesson = (head) => head.title.startsWith("lesson-");
 export function showHead(head) {
   byId("title").textContent = head.title;
   byId("badges").replaceChildren(badge("", head));
-  byId("about").textContent = head.about;
+  byId("about").replaceChildren(...prose(head.about));
   byId("facts").textContent = head.facts;
   /** @param {string} title @param {Node} content @param {boolean} [isOpen] */
   const folded = (title, content, isOpen) => element("details", isOpen ? { open: "" } : {}, element("summary", {}, title), content);
   const hasCause = Boolean(state.runs[0].cause);
-  const rulings = head.guarantees.map(([words, ruling, style]) => element("span", {}, `${words}: `, element("span", { class: style }, ruling)));
+  const rulings = head.guarantees.map(([words, ruling, style]) => element("span", {}, ...prose(`${words}: `), element("span", { class: style }, ...prose(ruling))));
   const expectations = head.expectations.filter(([what]) => !what.includes(" broken: ")).map(([what, holds]) => `${holds ? "✓" : "✗"} ${what}`);
-  const findings = head.findings.flatMap(([title, lines]) => [element("p", {}, element("b", {}, title)), list(lines)]);
+  const findings = head.findings.flatMap(([title, lines]) => [element("p", {}, element("b", {}, ...prose(title))), list(lines)]);
   byId("verdict").append(
     element("h2", {}, "Verdict: ", element("b", { class: head.badge.passes ? "green" : head.verdict === "not checked" ? "" : "red" }, head.badge.label)),
-    element("p", {}, `${head.summary.replace(/^all /, "All ")}.`),
+    element("p", {}, ...prose(`${head.summary.replace(/^all /, "All ")}.`)),
     rulings.length ? folded("Guarantees", list(rulings), !hasCause && !isLesson(head)) : "",
     hasCause ? folded("All violations", element("div", {}, ...findings)) : element("div", {}, ...findings),
     ...head.notes.map(([title, lines]) => folded(title, list(lines))),
@@ -76,10 +76,10 @@ export function showWhy(note = "") {
   }
   const items = run.cause.sentences.map(({ text, event }, index) => {
     const number = element("span", { class: "number" }, String(index + 1));
-    return element("li", {}, button(() => chooseSentence(index), event ? {} : { disabled: "" }, number, element("span", {}, text)));
+    return element("li", {}, button(() => chooseSentence(index), event ? {} : { disabled: "" }, number, element("span", {}, ...prose(text))));
   });
   const title = element("h2", {}, "Why ", element("kbd", {}, "J"), " ", element("kbd", {}, "K"));
-  byId("why").replaceChildren(title, element("ol", { class: "chain" }, ...items), element("p", { class: "faint", role: "status" }, note));
+  byId("why").replaceChildren(title, element("ol", { class: "chain" }, ...items), element("p", { class: "faint", role: "status" }, ...prose(note)));
   markSentence();
 }
 

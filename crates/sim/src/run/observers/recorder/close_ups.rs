@@ -139,12 +139,13 @@ fn view_of(status: Status<'_>) -> ClusterView {
 
     let mut members = Vec::new();
     for (node, member) in cluster.members.iter() {
-        let liveness = if down.contains(node) {
-            Liveness::Down
-        } else if suspected.contains(node) {
-            Liveness::Suspect
-        } else {
+        // The failure detector keeps a member down until it has rejoined, but requests go to it once it replies.
+        let liveness = if !suspected.contains(node) {
             Liveness::Alive
+        } else if down.contains(node) {
+            Liveness::Down
+        } else {
+            Liveness::Suspected
         };
         members.push(KnownMember {
             lane: NodeIndex::from_id(*node).index(),
