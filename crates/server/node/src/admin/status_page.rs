@@ -2,6 +2,7 @@
 
 mod advice;
 mod findings;
+pub(crate) mod shared;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

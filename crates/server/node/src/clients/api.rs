@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 use crate::admin::cluster::AdminAnswer;
 use crate::admin::error::{AdminError, AdminErrorKind};
+use crate::admin::status_page::shared::SharedOverview;
 use crate::clients::audit::BulkActions;
 use crate::clients::connection::ClientConnection;
 use crate::clients::memory::{COPIES, MemoryBudget, NoMemory, Reservation};
@@ -33,7 +34,6 @@ use crate::runtime;
 use crate::security::{DenialReason, Gate, Origin};
 use crate::server::current_defaults::CurrentDefaults;
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
-use crate::surveys::overview::SharedOverview;
 use crate::telemetry::Operation;
 use crate::telemetry::rejections::Rejections;
 use crate::tls::Certificates;

@@ -89,7 +89,7 @@ impl Node {
             health: crate::health::Health::default(),
             settings: CommonSettings::default(),
             surveys: Semaphore::new(1),
-            overview: crate::surveys::overview::SharedOverview::default(),
+            overview: crate::admin::status_page::shared::SharedOverview::default(),
             top: Semaphore::new(1),
             data: dir.path().join("data"),
             backups: dir.path().join("backups"),
