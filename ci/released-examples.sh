@@ -24,12 +24,14 @@ git archive $release examples sim-scenarios crates/{app,cartwheel,sim}/examples 
   tar -x -C "$work"
 cd "$work"
 
-# Cargo would build all dependencies again for another workspace, so rustc gets those of the tests.
+# Cargo would build all dependencies again for another workspace, so rustc gets those of the tests, wherever
+# Cargo says that they are.
 compile() { # compile FILE RUSTC_OPTION...
   [ -e externs ] || "$root/ci/test.sh" --profile "${PROFILE:-optimized}" --test examples --example c3 --no-run --message-format json-render-diagnostics |
-    jq -r '(.filenames[]? | select(endswith(".rlib"))) as $file | .target.name
-      | select(test("^(bytes|cartwheel.*|serde_json|tempfile|tokio)$"))
-      | "--extern=\(.)=\($file)", "-Ldependency=\($file | sub("/[^/]*$"; ""))"' | sort -u >externs
+    jq -r '(.filenames[]? | select(test("[.](rlib|so|dylib)$"))) as $file
+      | "-Ldependency=\($file | sub("/[^/]*$"; ""))",
+        (.target.name | select(test("^(bytes|cartwheel.*|serde_json|tempfile|tokio)$")) | "--extern=\(.)=\($file)")' |
+    sort -u >externs
   CARGO_MANIFEST_DIR=$work/crates/sim rustc --edition 2024 @externs "$@"
 }
 

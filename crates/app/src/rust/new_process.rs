@@ -1,8 +1,9 @@
 //! Replays a saved failure in a new process of the same test, which has no state from earlier runs.
 
+use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -17,11 +18,14 @@ thread_local! {
     static HAS_RUN_CAMPAIGN: Cell<bool> = const { Cell::new(false) };
 }
 
-/// How to get to a campaign again in a new process.
-pub struct Restart(Result<(PathBuf, String), &'static str>);
+const NO_TEST: &str =
+    "only a test of `cargo test` can be started again, and only if its symbols are not stripped";
+
+/// How to get to a campaign again in a new process: the name of its test, and the calls that have led to it.
+pub struct Restart(Result<(String, Backtrace), &'static str>);
 
 impl Restart {
-    pub const IMPOSSIBLE: Self = Self(Err("only a test of `cargo test` can be started again"));
+    pub const IMPOSSIBLE: Self = Self(Err(NO_TEST));
 
     /// Must be called once for each campaign, on the thread of `test`.
     pub fn new(test: Option<&str>) -> Self {
@@ -29,22 +33,23 @@ impl Restart {
             return Self(Err("that would repeat the earlier campaigns of this test"));
         }
 
-        // Any other program could take the arguments for something else.
-        let is_test = |binary: &PathBuf| {
-            binary
-                .parent()
-                .is_some_and(|directory| directory.ends_with("deps"))
-        };
-        match (std::env::current_exe().ok().filter(is_test), test) {
-            (Some(binary), Some(test)) => Self(Ok((binary, test.into()))),
-            _ => Self::IMPOSSIBLE,
-        }
+        // Capturing is cheap. Only a failure pays for looking up the symbols.
+        Self(
+            test.map(|test| (test.into(), Backtrace::force_capture()))
+                .ok_or(NO_TEST),
+        )
     }
 
     /// Returns whether the scenario in `file` fails in a new process.
     pub fn fails(&self, file: &Path) -> Result<bool, &'static str> {
-        let (binary, test) = self.0.as_ref().map_err(|why| *why)?;
+        let (test, callers) = self.0.as_ref().map_err(|why| *why)?;
+        // Any other program could take the arguments for something else.
+        if !has_test_harness(callers) {
+            return Err(NO_TEST);
+        }
+
         let cannot_start = |_| "the test could not be started again";
+        let binary = std::env::current_exe().map_err(cannot_start)?;
         let directory = tempfile::tempdir().map_err(cannot_start)?;
         let verdict = directory.path().join("verdict");
 
@@ -71,6 +76,15 @@ impl Restart {
     }
 }
 
+/// Returns whether the standard test harness is among `callers`. The path of the binary cannot tell, because
+/// Cargo does not specify it.
+fn has_test_harness(callers: &Backtrace) -> bool {
+    let text = callers.to_string();
+    [": test::run_test", ": test::__rust_begin_short_backtrace"]
+        .iter()
+        .any(|function| text.contains(function))
+}
+
 /// If this process was started by [`Restart::fails`], answers with `fails`, and ends the test.
 pub fn answer_if_asked(fails: impl FnOnce(&Path) -> Option<bool>) {
     let (Some(file), Some(verdict)) = (std::env::var_os(SCENARIO), std::env::var_os(VERDICT)) else {
@@ -85,4 +99,18 @@ pub fn answer_if_asked(fails: impl FnOnce(&Path) -> Option<bool>) {
     }
     // Unlike an exit, this runs the test's destructors.
     std::panic::resume_unwind(Box::new(()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_is_told_from_a_thread_that_only_has_a_name() {
+        assert!(has_test_harness(&Backtrace::force_capture()));
+
+        let thread = std::thread::Builder::new().name("worker".into());
+        let restart = thread.spawn(|| Restart::new(Some("worker"))).unwrap();
+        assert_eq!(restart.join().unwrap().fails("saved.toml".as_ref()), Err(NO_TEST));
+    }
 }

@@ -28,8 +28,9 @@ pub fn of_callers() -> Vec<String> {
             .next_if(|line| line.starts_with("at "))
             .and_then(|line| Some(line["at ".len()..].rsplit_once(':')?.0));
 
+        let function = plain_name(function);
         if function.contains("::") && !is_library(function, file) {
-            let place = file.unwrap_or(function.trim_end_matches("::{{closure}}"));
+            let place = file.unwrap_or(function);
             places.push(place.trim_start_matches("./").to_owned());
         }
     }
@@ -39,8 +40,30 @@ pub fn of_callers() -> Vec<String> {
     places
 }
 
+/// Removes closures and type arguments. The latter would make a generic function look like a library's.
+fn plain_name(function: &str) -> &str {
+    let ends = ["::<", "::{"].map(|mark| function.find(mark));
+    &function[..ends.into_iter().flatten().min().unwrap_or(function.len())]
+}
+
 fn is_library(function: &str, file: Option<&str>) -> bool {
     let mut paths = function.split(['<', ' ', '&']);
     paths.any(|path| CRATES.iter().any(|name| path.starts_with(name)))
         || file.is_some_and(|file| DIRECTORIES.iter().any(|directory| file.contains(directory)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_generic_function_of_the_application_is_no_library() {
+        let function = plain_name("shop::save::<alloc::string::String>::{closure#0}");
+        assert_eq!(function, "shop::save");
+        assert!(!is_library(function, None));
+        assert!(is_library(
+            plain_name("<tokio::time::Timeout<shop::save::{closure#0}>>::poll"),
+            None
+        ));
+    }
 }
