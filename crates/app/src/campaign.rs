@@ -12,6 +12,7 @@ mod page;
 mod plan;
 mod progress;
 mod repeats;
+mod replay_command;
 mod saved;
 mod seeds;
 mod shrinking;
@@ -64,6 +65,8 @@ pub struct Settings {
     pub seconds: Option<f64>,
     /// The number of this shard, starting at 1, and the number of shards.
     pub shard: Option<(u64, u64)>,
+    /// If set, every generated scenario is long, and begins with this many visits.
+    pub visits_per_run: Option<u32>,
     pub owner: Owner,
     pub threads: usize,
     /// The directory in which shrunk failures are saved.
@@ -77,6 +80,8 @@ pub struct Settings {
     pub test: String,
     /// The command line that reruns the test.
     pub command: Vec<String>,
+    /// The directory in which that command starts, if the test may have left it.
+    pub directory: Option<PathBuf>,
     #[serde(skip)]
     pub flaw: Option<Flaw>,
 }
@@ -155,6 +160,7 @@ fn replay_or_search(subject: &dyn Subject, settings: &Settings) -> Result<Summar
     if let Some(file) = replay
         && seed.is_none()
     {
+        let file = replay_command::locate(settings, file);
         let Some(owner) = settings.owner.other_in(&cartwheel_scenarios::read(&file)?) else {
             return Campaign::new(subject, settings, &file)?.replay(&file);
         };
@@ -227,6 +233,14 @@ fn check_visits(subject: &dyn Subject) -> Result<(), String> {
         return Err("the application has no visit".into());
     }
 
+    let exempt = &subject.definition().allows_no_requests;
+    if let Some(name) = exempt.iter().find(|name| !visits.contains(name)) {
+        let known = visits.join(", ");
+        return Err(format!(
+            "{name:?} is allowed to send no requests, but the only visits are {known}"
+        ));
+    }
+
     for (index, name) in visits.iter().enumerate() {
         if [SETUP, CHECK].contains(&&**name) || visits[..index].contains(name) {
             return Err(format!(
@@ -288,7 +302,12 @@ impl<'a> Campaign<'a> {
                 (Some(scenario), Table::new())
             }
         };
-        hostile::check(&hostile, &subject.definition().visits)?;
+        if scenario.is_some() && path == settings.scenario && settings.visits_per_run.is_some() {
+            return Err(format!(
+                "the number of visits per run applies only to the default scenarios; raise the `duration` of {} instead",
+                path.display()
+            ));
+        }
 
         let mut campaign = Self {
             subject,
@@ -301,19 +320,24 @@ impl<'a> Campaign<'a> {
             progress: Progress::new(&settings.test),
             events: AtomicU64::new(0),
         };
+        hostile::check(campaign.test())?;
         campaign.types = check(subject, &campaign.scenario_of(0))?;
         Ok(campaign)
+    }
+
+    fn test(&self) -> hostile::Test<'_> {
+        hostile::Test {
+            names: &self.subject.definition().visits,
+            setup_ns: self.setup_ns.get().copied().unwrap_or(0),
+            visits_per_run: self.settings.visits_per_run,
+            settings: &self.hostile,
+        }
     }
 
     fn scenario_of(&self, seed: u64) -> ScenarioFile {
         let scenario = match &self.scenario {
             Some(scenario) => scenario.clone(),
-            None => {
-                let visits = &self.subject.definition().visits;
-                let setup_ns = self.setup_ns.get().copied().unwrap_or(0);
-                hostile::scenario(seed, visits, setup_ns, &self.hostile)
-                    .expect("the settings have been checked")
-            }
+            None => hostile::scenario(seed, self.test()).expect("the settings have been checked"),
         };
         scenario.with_flaw(self.settings.flaw)
     }
@@ -413,6 +437,7 @@ impl<'a> Campaign<'a> {
         let Some(failed) = queue.lock().failed.take() else {
             let mut summary = std::mem::take(&mut *summary.lock());
             summary.warnings = self.warnings();
+            summary.has_default_scenarios = self.scenario.is_none();
             return summary.checked(self.subject.definition());
         };
         Err(self.explain(self.with_story(failed)?))
@@ -500,7 +525,7 @@ impl<'a> Campaign<'a> {
         let plan = Plan::only(outcome.report.seed);
         let mut summary = Summary::of(outcome, &plan);
         summary.warnings = self.warnings();
-        Ok(summary)
+        summary.checked(self.subject.definition())
     }
 
     /// Runs this campaign's scenario, which is from `file`, with the seed that it records. Returns the run if it

@@ -3,6 +3,7 @@
 //! The program gets its visits as lines on a control connection, and sends its requests to loopback ports.
 //! `docs/design/applications.md` explains how its real time meets simulated time.
 
+mod assertions;
 mod child;
 mod habits;
 mod ports;
@@ -36,6 +37,8 @@ pub struct Options {
     /// The probability that a visit crashes before each request except its first.
     pub crashes: f64,
     pub allows_invalid_requests: bool,
+    /// The visits that need not send any request.
+    pub allows_no_requests: Vec<String>,
     /// How long a visit may take between two requests, in real time.
     pub patience: Duration,
     /// Whether each run gets a new process.
@@ -57,6 +60,7 @@ struct Command<'a> {
 
 /// Runs a campaign. The outer error is for a program that does not start, or for invalid settings.
 pub fn fuzz(options: &Options, settings: &Settings) -> Result<Result<Summary, Box<Failure>>, String> {
+    assertions::require(&options.command)?;
     let habits = Habits::default();
     let verdict = fuzz_with(options, settings, &habits)?;
     let has_failed_run = verdict.as_ref().is_err_and(|failure| failure.seed.is_some());

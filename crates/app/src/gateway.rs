@@ -8,8 +8,10 @@ mod freshness;
 mod http;
 mod node;
 mod pb;
+mod steps;
 mod traffic;
 mod validity;
+mod visit_faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -18,11 +20,11 @@ use std::task::{Context, Poll, Waker};
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{Entry, Listing};
-use cartwheel_core::version::{Policy, Siblings, Version};
+use cartwheel_core::version::{Policy, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_riak::pb::preference_list;
 use cartwheel_riak::props::OwnerProps;
-use cartwheel_riak::serve::{self, Step};
+use cartwheel_riak::serve;
 use cartwheel_sim::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
 pub use self::changes::{Change, Changes, Position};
@@ -35,14 +37,13 @@ use self::node::{Answered, ListingResult, Question, SimulatedNode};
 pub use self::pb::Frames;
 pub use self::traffic::Traffic;
 use self::validity::KeysOfActors;
+use self::visit_faults::VisitFaults;
 use crate::program::{Definition, Reply, Request, Route, Task};
 use crate::run::Variation;
 use crate::story::{Story, shown_values};
 
 /// The ticket bit that marks a request's timeout.
 const TIMEOUT: Ticket = 1 << 62;
-/// The time that a request takes if it is made to succeed.
-const SUCCESS_NS: u64 = 1_000_000;
 
 /// A request that reveals a bug in the application.
 pub struct InvalidRequest {
@@ -65,6 +66,7 @@ pub struct Gateway<'a> {
     pub traffic: BTreeMap<usize, Traffic>,
     /// The upcoming pauses, by client.
     pub pauses: BTreeMap<usize, Pause>,
+    pub faults: VisitFaults,
     pub last_request_ns: u64,
     definition: &'a Definition,
     keys_of_actors: KeysOfActors,
@@ -104,14 +106,8 @@ struct Served {
     made_up: Option<Answered>,
     /// Whether the last step has already included the trip back to the client.
     has_returned: bool,
-}
-
-impl Served {
-    fn make_up(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket, result: Answered, after_ns: u64) {
-        self.made_up = Some(result);
-        self.has_returned = true;
-        cluster.wake(ticket, after_ns);
-    }
+    /// Whether a timeout replaces the acknowledgement of the current write.
+    loses_response: bool,
 }
 
 /// Whether an input ends a request, or lets its steps continue.
@@ -134,16 +130,6 @@ fn is_answer(input: &AppInput) -> bool {
     }
 }
 
-/// Applies an experiment's change to a put.
-fn change_put(op: &mut ClientOp, change: Option<&Change>) {
-    if let ClientOp::Put { value, options, .. } = op
-        && let Some(Change::Put(other, expiry)) = change
-    {
-        *value = other.clone();
-        options.expires_at = expiry.or(options.expires_at);
-    }
-}
-
 impl<'a> Gateway<'a> {
     pub fn new(definition: &'a Definition, n: u8, variation: Variation) -> Self {
         Self {
@@ -160,6 +146,7 @@ impl<'a> Gateway<'a> {
             paused: BTreeSet::new(),
             variation,
             pauses: BTreeMap::new(),
+            faults: VisitFaults::default(),
             last_request_ns: 0,
             late_writes: LateWrites::default(),
         }
@@ -231,6 +218,7 @@ impl<'a> Gateway<'a> {
                 other_answer: None,
                 made_up: None,
                 has_returned: false,
+                loses_response: false,
             },
         );
         self.advance(cluster, story, ticket);
@@ -266,6 +254,7 @@ impl<'a> Gateway<'a> {
             return None;
         }
 
+        let input = self.lose_response(cluster, story, input);
         let is_answer = is_answer(&input);
         let (ticket, next) = match input {
             AppInput::Woken(timer) if timer & TIMEOUT != 0 => {
@@ -401,6 +390,7 @@ impl<'a> Gateway<'a> {
 
         if served.is_writing {
             self.acknowledged.insert(key, &answer, cluster.now_ns());
+            self.faults.on_acknowledged(served.client);
         } else {
             let policy = status.as_ref().map_or(Policy::OneValue, |status| {
                 status.effective_props_of_key(key).policy
@@ -416,95 +406,6 @@ impl<'a> Gateway<'a> {
         let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
         let answer = served.other_answer.take().unwrap_or(answer);
         Some(serve::Reply { answer, homes })
-    }
-
-    /// Sends a step that accesses a key to the cluster, unless the run's variation makes up its result.
-    fn execute(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket, step: Step) {
-        let Step {
-            request,
-            key,
-            mut op,
-            timeout,
-        } = step;
-        let Some(served) = self.requests.get_mut(&ticket) else {
-            return;
-        };
-        let Served { client, node, .. } = *served;
-
-        let position = self
-            .positions
-            .entry(client)
-            .or_default()
-            .of_operation(request, &op);
-        let route = Route { ticket, client, node };
-        story.begin_execution(cluster, (route, position), request, &key, &op);
-        if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
-            self.first_invalid
-                .get_or_insert(InvalidRequest { ticket, client, why });
-        }
-
-        let change = self.variation.change_at(position);
-        change_put(&mut op, change);
-        match change {
-            Some(Change::Fail { error, after_ns }) => {
-                let result = Err(error.clone().into());
-                return served.make_up(cluster, ticket, Answered::Executed(result), *after_ns);
-            }
-            Some(Change::Succeed) => {
-                let answer = if served.is_writing {
-                    self.late_writes
-                        .begin(cluster, (client, node), (request, key, op));
-                    Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new())
-                } else {
-                    cluster.newest(&key)
-                };
-                let homes = self.n;
-                let result = Ok(serve::Reply { answer, homes });
-                return served.make_up(cluster, ticket, Answered::Executed(result), SUCCESS_NS);
-            }
-            Some(Change::Answer(answer)) => served.other_answer = Some(answer.clone()),
-            Some(Change::Put(..)) | None => {}
-        }
-
-        if served.is_writing {
-            self.acknowledged.on_sent(&key, request);
-            served.expected = Vec::new();
-            served.reads = Traffic::default();
-        } else {
-            served.expected = self.acknowledged.of(&key);
-        }
-
-        let call = cluster.execute(ticket, (client, node), (request, key.clone(), op), timeout);
-        served.call = Some((call, key));
-        served.has_returned = true;
-    }
-
-    /// Starts a listing, unless its node cannot be reached, or the run's variation makes up its result.
-    fn list(
-        &mut self,
-        cluster: &mut Cluster<'_, '_>,
-        story: &mut Story,
-        route: Route,
-        listing: Listing,
-    ) -> Option<()> {
-        let Route { ticket, client, node } = route;
-        self.try_round_trip(cluster, ticket)?;
-        let position = self.positions.entry(client).or_default().of_listing();
-        story.begin_listing(cluster.now_ns(), (route, position), &listing);
-
-        let served = self.requests.get_mut(&ticket)?;
-        if let Some(Change::Succeed) = self.variation.change_at(position) {
-            let newest = |key: &Key| cluster.newest(key).siblings;
-            let listed = ListingResult {
-                entries: Ok(self.acknowledged.list(&listing, newest)),
-                is_partial: false,
-            };
-            served.make_up(cluster, ticket, Answered::Listed(listed), SUCCESS_NS);
-        } else {
-            served.listing = Some((listing.clone(), cluster.now_ns()));
-            cluster.list(ticket, node, listing);
-        }
-        Some(())
     }
 
     /// Runs the steps of a request until one has to wait. Returns the reply only if the last step already
@@ -527,7 +428,7 @@ impl<'a> Gateway<'a> {
             }
 
             match question {
-                Question::Execute(step) => self.execute(cluster, story, ticket, step),
+                Question::Execute(step) => self.execute(cluster, story, Route { ticket, client, node }, step),
                 Question::Props(owner) if let Some(status) = cluster.status(node) => {
                     let props = status
                         .cluster()
@@ -546,9 +447,7 @@ impl<'a> Gateway<'a> {
                 }
                 // The node is down, so the client gets a connection error or no reply.
                 Question::Props(_) | Question::PreferenceList(_) => _ = self.try_round_trip(cluster, ticket),
-                Question::List(listing) => {
-                    self.list(cluster, story, Route { ticket, client, node }, listing)?;
-                }
+                Question::List(listing) => self.list(cluster, story, Route { ticket, client, node }, listing),
                 Question::Change(op) => {
                     self.try_round_trip(cluster, ticket)?;
                     cluster.change(ticket, node, op);

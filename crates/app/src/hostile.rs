@@ -1,14 +1,19 @@
-//! Generates the default scenario for a seed: a few outages, most of them longer than a client's timeout,
-//! with bursts of visits around them.
+//! Generates the default scenario for a seed: bursts of visits around a few outages, most of them longer than a
+//! client's timeout. Each seed has a [`Shape`], and in most of them single visits have faults of their own.
 //!
 //! Visits cost CPU time, whereas waiting is cheap. So the scenario lists its visits explicitly, and clusters
 //! them at the start and end of each outage. No fault destroys data, so the store must keep all its
 //! guarantees.
 
+mod shape;
+mod visit_faults;
+
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{AppVisit, Fault, Span, Stall};
 use cartwheel_sim::streams::Draws;
 use toml::{Table, Value, toml};
+
+use self::shape::{Shape, favourites};
 
 /// The name under which a test can select these scenarios, as it would a built-in one.
 pub const NAME: &str = "hostile";
@@ -28,8 +33,26 @@ const OUTAGES_US: [u64; 8] = [
     45 * SECOND,
     130 * SECOND,
 ];
+/// The length of an outage that no request outlasts.
+const FINAL_OUTAGE_US: u64 = 35 * SECOND;
+/// The mean time between the visits with which a long run begins.
+const GROWTH_GAP_US: u64 = 60 * MS;
+const VISITS_PER_RUN_MAX: u32 = 100_000;
 /// The number of generated scenarios against which a user's settings are validated.
 const CHECKED_SEEDS: u64 = 64;
+
+/// What a test contributes to its scenarios.
+#[derive(Clone, Copy)]
+pub struct Test<'a> {
+    /// The names of its visits, of which there must be at least one.
+    pub names: &'a [String],
+    /// The approximate duration of its setup.
+    pub setup_ns: u64,
+    /// If set, every run is long, and begins with this many visits.
+    pub visits_per_run: Option<u32>,
+    /// Changes to the generated scenarios.
+    pub settings: &'a Table,
+}
 
 /// A scenario under construction. All times are in microseconds.
 struct Generator<'a> {
@@ -40,8 +63,8 @@ struct Generator<'a> {
     /// The maximum number of visits per client in one burst.
     burst_max: u64,
     faults: Vec<Fault>,
-    /// The time and the client of each visit.
-    visits: Vec<(u64, u32)>,
+    /// The time and the client of each visit, and the index of its name if that is already chosen.
+    visits: Vec<(u64, u32, Option<usize>)>,
 }
 
 /// Returns the settings in a scenario file that only changes the default scenarios: one that has their name,
@@ -51,8 +74,17 @@ pub fn settings_in(text: &str) -> Option<Table> {
     (table.get("name")?.as_str() == Some(NAME) && !table.contains_key("duration")).then_some(table)
 }
 
-/// Checks that `settings` fit the clusters that the seeds generate.
-pub fn check(settings: &Table, names: &[String]) -> Result<(), String> {
+/// Checks that the test's settings fit the clusters that the seeds generate.
+pub fn check(test: Test<'_>) -> Result<(), String> {
+    if let Some(count) = test.visits_per_run
+        && !(1..=VISITS_PER_RUN_MAX).contains(&count)
+    {
+        return Err(format!(
+            "{count} visits per run; expected 1 to {VISITS_PER_RUN_MAX}"
+        ));
+    }
+
+    let settings = test.settings;
     if let Some(key) = ["fault", "app_visit", "seed"]
         .iter()
         .find(|key| settings.contains_key(**key))
@@ -64,22 +96,25 @@ pub fn check(settings: &Table, names: &[String]) -> Result<(), String> {
 
     if !settings.is_empty() {
         for seed in 0..CHECKED_SEEDS {
-            scenario(seed, names, 0, settings)?;
+            scenario(
+                seed,
+                Test {
+                    visits_per_run: None,
+                    ..test
+                },
+            )?;
         }
     }
     Ok(())
 }
 
-/// Generates the scenario of `seed`, and applies `settings` to it.
-///
-/// `names` lists the application's visits and must not be empty. `setup_ns` is the approximate duration of
-/// its setup.
-pub fn scenario(
-    seed: u64,
-    names: &[String],
-    setup_ns: u64,
-    settings: &Table,
-) -> Result<ScenarioFile, String> {
+pub fn scenario(seed: u64, test: Test<'_>) -> Result<ScenarioFile, String> {
+    let Test {
+        names,
+        setup_ns,
+        visits_per_run,
+        settings,
+    } = test;
     let mut draws = Draws::from(!seed);
     let nodes = pick(&mut draws, &[3, 4, 5, 5]).max(count_in(settings, &["cluster", "n"]).unwrap_or(0));
     let nodes = count_in(settings, &["cluster", "nodes"]).unwrap_or(nodes);
@@ -100,13 +135,13 @@ pub fn scenario(
     // Leave the setup twice its measured duration before the first visits and faults.
     let twice_setup_us = setup_ns / (1_000 / 2);
     let start = twice_setup_us.next_multiple_of(SECOND).max(CALM_US_MIN);
-    generator.burst(start);
-    let end = generator.outages_with_bursts(start);
+    let shape = Shape::of(seed, visits_per_run);
+    let duration = generator.schedule(shape, start);
 
     let mut visits = generator.named_visits();
-    draw_pauses(&mut Draws::from(seed), &mut visits);
+    visit_faults::draw(&mut Draws::from(seed), shape, &mut visits);
 
-    let table = with_settings(generator.sections(end + 3 * SECOND), settings);
+    let table = with_settings(generator.sections(duration), settings);
     ScenarioFile::parse_for_application(NAME, &table.to_string())
         .and_then(|scenario| scenario.with_schedule(generator.faults, visits))
         .map_err(|error| error.without_line().to_string())
@@ -139,15 +174,6 @@ fn merge(table: &mut Table, changes: &Table) {
     }
 }
 
-/// For one seed in three, makes a few clients stop in the middle of a visit, as for a garbage collection.
-fn draw_pauses(draws: &mut Draws, visits: &mut [AppVisit]) {
-    for _ in 0..pick(draws, &[0, 0, 0, 0, 1, 3]) {
-        let visit = &mut visits[draws.index(visits.len())];
-        visit.pause = Some(Span::from_ms(pick(draws, &[2_000, 15_000, 40_000])));
-        visit.pause_after = Some(pick(draws, &[1, 1, 2, 3, 4]));
-    }
-}
-
 /// Returns whether a setup that took `setup_ns` in one run might exceed the minimum fault-free time in
 /// another. `setup_ns` is `None` if the setup failed.
 pub fn is_long(setup_ns: Option<u64>) -> bool {
@@ -159,10 +185,65 @@ fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
 }
 
 impl Generator<'_> {
+    /// Adds the visits and outages from `start` on, and returns the duration of the run.
+    fn schedule(&mut self, shape: Shape, start: u64) -> u64 {
+        self.burst(start);
+        let end = match shape {
+            Shape::OnlyOutages | Shape::Recovers => {
+                let outages = self.draws.between(1, 3);
+                self.outages_with_bursts(start, outages)
+            }
+            Shape::EndsInOutage => {
+                let outages = self.draws.between(0, 2);
+                let end = self.outages_with_bursts(start, outages);
+                return self.final_outage(end);
+            }
+            Shape::Short => {
+                self.burst(start + SECOND);
+                start + 2 * SECOND
+            }
+            Shape::Long { visits, turn } => {
+                let end = self.growth(start, visits, turn);
+                self.outages_with_bursts(end, 1)
+            }
+        };
+        end + 3 * SECOND
+    }
+
+    /// Adds `count` visits that seldom overlap, most of them of the same kind. Returns the time of the last.
+    fn growth(&mut self, start: u64, count: u32, turn: u64) -> u64 {
+        let favourites = favourites(self.names.len(), turn);
+        let mut at = start;
+        for _ in 0..count {
+            at += self.draws.below(2 * GROWTH_GAP_US);
+            let client = self.draws.between(1, self.clients.into()) as u32;
+            let name = (self.draws.below(10) > 0).then(|| pick(&mut self.draws, &favourites));
+            self.visits.push((at, client, name));
+        }
+        at
+    }
+
+    /// Adds an outage that begins during the last visit of each client. Returns when it ends.
+    ///
+    /// A second visit of a client would wait for the first, and so could outlast the outage.
+    fn final_outage(&mut self, start: u64) -> u64 {
+        let calm = start + SECOND;
+        self.burst(calm);
+
+        let begin = calm + 2 * SECOND;
+        self.outage(Span::from_us(begin), Span::from_us(FINAL_OUTAGE_US));
+        for client in 1..=self.clients {
+            let lead_max = pick(&mut self.draws, &[5 * MS, 15 * MS, 15 * MS, 40 * MS]);
+            self.visits
+                .push((begin - self.draws.below(lead_max), client, None));
+        }
+        begin + FINAL_OUTAGE_US
+    }
+
     /// Returns when the last outage ends.
-    fn outages_with_bursts(&mut self, start: u64) -> u64 {
+    fn outages_with_bursts(&mut self, start: u64, count: u64) -> u64 {
         let mut end = start;
-        for _ in 0..self.draws.between(1, 3) {
+        for _ in 0..count {
             let begin = end + self.draws.between(200 * MS, 3 * SECOND);
             let lasts = pick(&mut self.draws, &OUTAGES_US);
             end = begin + lasts;
@@ -184,7 +265,7 @@ impl Generator<'_> {
             let mut at = begin;
             for _ in 0..self.draws.between(1, self.burst_max) {
                 at += self.draws.below(pause_max);
-                self.visits.push((at, client));
+                self.visits.push((at, client, None));
             }
         }
     }
@@ -240,15 +321,15 @@ impl Generator<'_> {
     fn named_visits(&mut self) -> Vec<AppVisit> {
         self.visits.sort_unstable();
         let mut visits = Vec::new();
-        for (&(at, client), id) in self.visits.iter().zip(1..) {
+        for (&(at, client, name), id) in self.visits.iter().zip(1..) {
+            let name = name.unwrap_or_else(|| self.draws.index(self.names.len()));
             visits.push(AppVisit {
                 at: Span::from_us(at),
                 client,
-                name: self.names[self.draws.index(self.names.len())].clone(),
+                name: self.names[name].clone(),
                 id,
                 seed: self.draws.bits() as u32,
-                pause: None,
-                pause_after: None,
+                ..AppVisit::default()
             });
         }
         visits
@@ -301,26 +382,66 @@ impl Generator<'_> {
 mod tests {
     use super::*;
 
+    fn test<'a>(names: &'a [String], settings: &'a Table) -> Test<'a> {
+        Test {
+            names,
+            setup_ns: 0,
+            visits_per_run: None,
+            settings,
+        }
+    }
+
+    fn default_scenarios(names: &[String]) -> Vec<ScenarioFile> {
+        Vec::from_iter((0..100).map(|seed| scenario(seed, test(names, &Table::new())).unwrap()))
+    }
+
     #[test]
     fn each_seed_has_a_valid_scenario_whatever_the_names_of_the_visits() {
         let names = ["add".to_owned(), "it's \"odd\"\n\x7f\u{1f600}".to_owned()];
-        for seed in 0..100 {
-            let drawn = scenario(seed, &names, 0, &Table::new()).unwrap();
+        for drawn in default_scenarios(&names) {
             assert!(
                 drawn
                     .app_visit
                     .iter()
                     .all(|visit| names.contains(&visit.name) && visit.at < drawn.duration)
             );
-            assert!(!drawn.fault.is_empty());
         }
+    }
+
+    #[test]
+    fn the_default_seeds_repeat_each_visit_hundreds_of_times_in_one_run_within_their_budget() {
+        let names = Vec::from_iter((0..5).map(|number| format!("visit{number}")));
+        let scenarios = default_scenarios(&names);
+        for name in &names {
+            let count =
+                |drawn: &ScenarioFile| drawn.app_visit.iter().filter(|visit| visit.name == *name).count();
+            assert!(scenarios.iter().any(|drawn| count(drawn) > 350), "{name}");
+        }
+
+        let visits: usize = scenarios.iter().map(|drawn| drawn.app_visit.len()).sum();
+        assert!(visits < 6_600, "{visits}");
+    }
+
+    #[test]
+    fn many_runs_begin_no_visit_after_their_last_outage_has_begun() {
+        let ends_in_outage = |drawn: &&ScenarioFile| {
+            let last = drawn.app_visit.last().unwrap().at;
+            drawn.fault.iter().any(|fault| fault.at() >= last)
+        };
+        assert!(
+            default_scenarios(&["add".into()])
+                .iter()
+                .filter(ends_in_outage)
+                .count()
+                >= 20
+        );
     }
 
     #[test]
     fn settings_that_do_not_fit_the_visits_are_refused() {
         let names = ["add".to_owned()];
         let settings = toml! { workload = { clients = 6, cart = { clients = 1 } } };
-        let error = check(&settings, &names).unwrap_err();
+        let error = check(test(&names, &settings)).unwrap_err();
         assert!(error.starts_with("hostile: app_visit["), "{error}");
     }
 }

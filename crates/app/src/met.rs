@@ -33,6 +33,12 @@ impl Met {
         Self::Crash,
     ];
 
+    /// Returns whether a client reports this error when it stops retrying. An unknown outcome only qualifies
+    /// another error, and a failed condition can follow a successful read.
+    pub fn ends_retries(self) -> bool {
+        !matches!(self, Self::UnknownOutcome | Self::ConditionFailed)
+    }
+
     /// Returns the machine-readable name.
     pub fn key(self) -> &'static str {
         match self {

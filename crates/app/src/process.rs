@@ -71,6 +71,10 @@ enum Line<'a> {
         ticket: Ticket,
         outcome: &'static str,
     },
+    Kill {
+        now_ns: u64,
+        client: usize,
+    },
     /// Ends each run. Also used to check that a worker is available.
     Finish,
     Passed {
@@ -296,6 +300,7 @@ impl Program for &Process {
     fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action> {
         let (ticket, outcome) = match event {
             Event::Begin(task) => return self.exchange(&Line::Begin { now_ns, task }),
+            Event::Kill(client) => return self.exchange(&Line::Kill { now_ns, client }),
             Event::Reply(ticket, Reply::Http(response)) => {
                 let read = response
                     .headers()

@@ -28,6 +28,12 @@ pub struct Definition {
     pub has_check: bool,
     #[serde(default)]
     pub allows_invalid_requests: bool,
+    /// The visits that need not send any request.
+    #[serde(default)]
+    pub allows_no_requests: Vec<String>,
+    /// Whether the crashes that a scenario lists happen.
+    #[serde(default)]
+    pub may_crash: bool,
     /// The name and properties of each bucket type, in Riak's JSON format.
     pub bucket_types: Vec<(String, Map<String, Value>)>,
     /// Why a failure might not be the application's fault, such as an untested interpreter.
@@ -141,6 +147,8 @@ pub trait Program {
 pub enum Event {
     Begin(Task),
     Reply(Ticket, Reply),
+    /// The visit of this client must stop, and end as [crashed](Ending::Crashed), if the program can do that.
+    Kill(usize),
 }
 
 /// One execution of a visit, the setup or the check.
@@ -151,6 +159,8 @@ pub struct Task {
     /// The number of the visit within its run, or 0 for the setup and the check.
     pub id: u64,
     pub seed: u32,
+    /// Whether the client's previous visit has crashed, so that the client has lost its memory.
+    pub follows_crash: bool,
 }
 
 /// A request's ticket, and the client and node between which it travels.
@@ -265,6 +275,7 @@ impl Task {
             name: name.into(),
             id: 0,
             seed: 0,
+            follows_crash: false,
         }
     }
 

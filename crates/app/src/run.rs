@@ -144,6 +144,9 @@ struct Run<'a> {
     latest_tasks: BTreeMap<usize, Task>,
     /// The clients whose latest visit has met a failed request.
     troubled: BTreeSet<usize>,
+    may_crash: bool,
+    /// The clients whose latest visit has crashed.
+    crashed: BTreeSet<usize>,
     last_end_ns: u64,
     setup_ns: Option<u64>,
     /// `Some` while background tasks are suspended. Their inputs wait here until the check starts.
@@ -203,6 +206,8 @@ pub fn run(
         tasks: BTreeMap::new(),
         latest_tasks: BTreeMap::new(),
         troubled: BTreeSet::new(),
+        may_crash: definition.may_crash && start.allows_crashes,
+        crashed: BTreeSet::new(),
         last_end_ns: 0,
         setup_ns: None,
         held_inputs: None,
@@ -312,8 +317,12 @@ impl Application for Run<'_> {
 }
 
 impl Run<'_> {
-    fn begin_visit(&mut self, cluster: &mut Cluster<'_, '_>, visit: AppVisit) {
+    fn begin_visit(&mut self, cluster: &mut Cluster<'_, '_>, mut visit: AppVisit) {
         let client = visit.client as usize - 1;
+        if !self.may_crash {
+            visit.crash_after_writes = None;
+        }
+        self.gateway.faults.begin(client, &visit);
         if let Some(duration) = visit.pause {
             let pause = Pause {
                 responses_left: visit.pause_after.unwrap_or(1),
@@ -327,6 +336,7 @@ impl Run<'_> {
             name: visit.name,
             id: visit.id,
             seed: visit.seed,
+            follows_crash: self.crashed.remove(&client),
         };
         self.begin(cluster, task);
     }
@@ -430,6 +440,8 @@ impl Run<'_> {
 
     /// Enforces the time limits of visits and background tasks. Runs periodically while there is work.
     fn watch(&mut self, cluster: &mut Cluster<'_, '_>) {
+        self.kill_crashed_visits(cluster);
+
         let late = self
             .tasks
             .values()
@@ -452,6 +464,18 @@ impl Run<'_> {
         if self.is_watching {
             let after_ns = self.skip_sleep(cluster).unwrap_or(SECOND_NS);
             cluster.wake(WATCH, after_ns);
+        }
+    }
+
+    fn kill_crashed_visits(&mut self, cluster: &mut Cluster<'_, '_>) {
+        for client in self.gateway.faults.overdue(cluster.now_ns()) {
+            self.step(cluster, Event::Kill(client));
+            if self.tasks.contains_key(&client) {
+                self.gateway.faults.end(client);
+                self.story.note(cluster.now_ns(), client, || {
+                    "keeps retrying, so it is reconnected".into()
+                });
+            }
         }
     }
 
@@ -485,7 +509,16 @@ impl Run<'_> {
 
     fn count_client_error(&mut self, now_ns: u64, client: usize, met: Met) {
         self.troubled.insert(client);
-        self.story.note_given_up(now_ns, client, met);
+        if met.ends_retries() {
+            self.gateway.faults.on_last_attempt(client);
+        }
+        if self.gateway.faults.has_crashed(client) {
+            return;
+        }
+
+        if met.ends_retries() {
+            self.story.note_given_up(now_ns, client, met);
+        }
         if let Some(task) = self.latest_tasks.get(&client) {
             let tally = self.tallies.entry(task.name.clone()).or_default();
             *tally.met.entry(met).or_default() += 1;
@@ -592,6 +625,20 @@ impl Run<'_> {
         }
     }
 
+    /// Returns how a visit has ended. After a crash, only a failure counts.
+    fn end_faults(&mut self, now_ns: u64, client: usize, ending: Ending) -> Ending {
+        let has_crashed = self.gateway.faults.has_crashed(client);
+        self.gateway.faults.end(client);
+        match ending {
+            Ending::Failed(_) => return ending,
+            _ if has_crashed => {}
+            Ending::Crashed => self.story.note_crash(now_ns, client),
+            _ => return ending,
+        }
+        self.crashed.insert(client);
+        Ending::Crashed
+    }
+
     fn end(&mut self, cluster: &mut Cluster<'_, '_>, client: usize, ending: Ending) {
         let Some((task, began_ns)) = self.tasks.remove(&client) else {
             return;
@@ -604,9 +651,10 @@ impl Run<'_> {
                     .note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
             }
         }
-        self.story.end_task(cluster.now_ns(), &task);
+        self.story.end_task(cluster.now_ns(), &task, &ending);
         self.last_end_ns = cluster.now_ns();
         self.gateway.pauses.remove(&client);
+        let ending = self.end_faults(cluster.now_ns(), client, ending);
 
         // Test code that ends with the error of its invalid request did not expect it.
         if let Some(request) = self.unjudged_invalid.take()
@@ -619,10 +667,7 @@ impl Run<'_> {
         let is_done = matches!(ending, Ending::Done);
         match ending {
             Ending::Done => tally.done += 1,
-            Ending::Crashed => {
-                self.story.note_crash(cluster.now_ns(), client);
-                tally.crashes += 1;
-            }
+            Ending::Crashed => tally.crashes += 1,
             Ending::Error(error) => {
                 self.story.note(cluster.now_ns(), client, || {
                     format!("ends with an error: {error}")

@@ -68,7 +68,8 @@ pub struct App<S> {
     threads: usize,
     failures: PathBuf,
     shrink: Duration,
-    crashes: f64,
+    crashes: Option<f64>,
+    visits_per_run: Option<u32>,
     flaw: Option<Flaw>,
     teardowns: Vec<Teardown<S>>,
     budget: Option<Duration>,
@@ -83,12 +84,16 @@ impl<S: 'static> App<S> {
         Self {
             new_state: Box::new(new_state),
             functions: Vec::new(),
-            definition: Definition::default(),
+            definition: Definition {
+                may_crash: true,
+                ..Definition::default()
+            },
             client: Client::builder(),
             threads: std::thread::available_parallelism().map_or(1, usize::from),
             failures: "fuzz-failures".into(),
             shrink: Duration::from_mins(1),
-            crashes: 0.0,
+            crashes: None,
+            visits_per_run: None,
             flaw: None,
             teardowns: Vec::new(),
             budget: None,
@@ -164,25 +169,41 @@ impl<S: 'static> App<S> {
         Self { client, ..self }
     }
 
-    /// Crashes a visit with the given `probability` before each of its requests except the first, to find
-    /// multi-key updates that can be left half-finished.
+    /// Also crashes a visit with the given `probability` before each of its requests except the first, in any
+    /// scenario. Such a crash drops the visit's future, but tasks that it spawned keep running. The setup and
+    /// the check never crash.
     ///
-    /// A crash drops the visit's future, but tasks that it spawned keep running. The setup and the check
-    /// never crash.
+    /// Without this, the default scenarios crash visits between two writes, by letting their further requests
+    /// time out. A `probability` of 0 turns that off too.
     ///
     /// # Panics
     ///
     /// Panics if `probability` is not between 0 and 1.
     #[track_caller]
-    pub fn crashes(self, probability: f64) -> Self {
+    pub fn crashes(mut self, probability: f64) -> Self {
         assert!(
             (0.0..=1.0).contains(&probability),
             "crashes is {probability}; expected a probability from 0 to 1"
         );
+        self.definition.may_crash = probability > 0.0;
+        self.crashes = Some(probability);
+        self
+    }
+
+    /// Makes every run of the default scenarios long: it begins with this many visits, most of them of one
+    /// kind. By default, one run in 19 begins with 450.
+    pub fn visits_per_run(self, visits: u32) -> Self {
         Self {
-            crashes: probability,
+            visits_per_run: Some(visits),
             ..self
         }
+    }
+
+    /// Lets the visit `name` pass without any request, for example because it only clears a cache. By default,
+    /// a visit that never sends one fails the test.
+    pub fn allow_no_requests(mut self, name: &str) -> Self {
+        self.definition.allows_no_requests.push(name.into());
+        self
     }
 
     /// Returns the errors of invalid requests to the application like any other error. By default, the first
@@ -294,8 +315,8 @@ impl<S: 'static> App<S> {
     ///
     /// # Errors
     ///
-    /// Fails if a seed fails, the application is not deterministic, a visit never succeeds, or no request
-    /// reaches the cluster.
+    /// Fails if a seed fails, the application is not deterministic, or a visit never succeeds or never
+    /// sends a request.
     #[track_caller]
     pub fn try_fuzz(&self, scenario: impl AsRef<Path>, seeds: Range<u64>) -> Result<Summary, Box<Failure>> {
         self.campaign(scenario.as_ref(), Some(seeds))
@@ -317,7 +338,11 @@ impl<S: 'static> App<S> {
                 .map(|test| format!("{file}::{test}"))
                 .unwrap_or_default(),
             application: self.definition.visits.join(", "),
-            options: format!("{scenario_text:?} {} {:?}", self.crashes, self.flaw),
+            options: format!(
+                "{scenario_text:?} {} {:?}",
+                self.crashes.unwrap_or(0.0),
+                self.flaw
+            ),
         };
 
         Settings {
@@ -327,6 +352,7 @@ impl<S: 'static> App<S> {
             has_fresh_seeds: self.has_fresh_seeds,
             seconds: self.budget.map(|budget| budget.as_secs_f64()),
             shard: self.shard,
+            visits_per_run: self.visits_per_run,
             owner,
             threads: self.threads,
             failures: self.failures.clone(),

@@ -1,6 +1,7 @@
 //! The story of a run: a timeline of the visits' requests and responses, with their values.
 
 mod accesses;
+mod excerpts;
 mod timeline;
 mod words;
 
@@ -10,23 +11,27 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query};
 use cartwheel_core::version::{Context, Policy, Value};
 use cartwheel_core::{Answer, ClientOp, Key};
+use cartwheel_riak::serve::Step;
 use cartwheel_sim::application::{AttemptFailure, Cluster, Ticket, operation_in_words};
 
-pub use self::accesses::{Access, Listed};
+pub use self::accesses::{Access, Crash, Listed};
+pub use self::excerpts::bytes_in_words;
 pub use self::timeline::{Clocks, Focus};
 pub use self::words::{
-    answer_in_words, bytes_in_words, entries_in_words, one_line, shown_values, term_in_words, tokens,
-    value_in_words, value_tokens,
+    answer_in_words, entries_beside, entries_in_words, one_line, shown_values, term_in_words, tokens,
+    value_beside, value_tokens, values_in,
 };
 use self::words::{failure_in_words, options_in_words, query_in_words};
 use crate::clocks::error_in_words;
 use crate::gateway::Position;
 use crate::met::Met;
-use crate::program::{Route, Task};
+use crate::program::{Ending, Route, Task};
 
 /// The sender of a request that any visit or background task may have sent.
 const ANONYMOUS: &str = "the program";
 const NO_RESPONSE: &str = "no response in time";
+/// How far back a put looks for the values from which it differs.
+const RECENT_ACCESSES_MAX: usize = 256;
 
 /// The timeline of one run. Most runs do not record it, in which case the methods do nothing.
 #[derive(Debug, Default)]
@@ -55,12 +60,13 @@ pub struct Story {
     pub given_up: BTreeSet<Position>,
     /// When each visit has ended, by its label.
     pub ends_ns: BTreeMap<String, u64>,
+    /// The visits that have ended without an error.
+    pub completed: BTreeSet<String>,
     /// The index in `lines` of each client's latest request, until the client gives up on it.
     latest: BTreeMap<usize, usize>,
-    /// Descriptions of the visits' pauses.
-    pub pauses: Vec<String>,
-    /// The visits that crashed, and when.
-    pub crashes: Vec<(String, u64)>,
+    /// The time and a description of each pause of a visit.
+    pub pauses: Vec<(u64, String)>,
+    pub crashes: Vec<Crash>,
     /// Descriptions of the visits' clock offsets.
     pub clocks: Vec<String>,
     /// The index in `accesses` of each request in flight.
@@ -141,19 +147,17 @@ impl Story {
         }
     }
 
-    pub fn end_task(&mut self, at_ns: u64, task: &Task) {
+    pub fn end_task(&mut self, at_ns: u64, task: &Task, ending: &Ending) {
         if self.is_recorded {
             self.ends_ns.insert(task.label(), at_ns);
+            if let Ending::Done = ending {
+                self.completed.insert(task.label());
+            }
         }
     }
 
     /// Records that a client has stopped retrying a request.
     pub fn note_given_up(&mut self, at_ns: u64, client: usize, met: Met) {
-        // The first only qualifies another error, and the second can follow a successful read.
-        if matches!(met, Met::UnknownOutcome | Met::ConditionFailed) {
-            return;
-        }
-
         let latest = self.latest.remove(&client).map(|line| &self.lines[line].topic);
         match latest {
             Some(Topic::Request(sent)) if sent.has_succeeded != Some(true) => {
@@ -180,16 +184,40 @@ impl Story {
         let [at, seconds] = [at_ns, pause_ns].map(|ns| ns as f64 / 1e9);
         if let Some(who) = self.labels.get(&client) {
             self.pauses
-                .push(format!("{who} paused for {seconds} s at {at:.4} s"));
+                .push((at_ns, format!("{who} paused for {seconds} s at {at:.4} s")));
         }
         self.note(at_ns, client, || format!("PAUSES for {seconds} s"));
     }
 
     pub fn note_crash(&mut self, at_ns: u64, client: usize) {
         if let Some(who) = self.labels.get(&client) {
-            self.crashes.push((who.clone(), at_ns));
+            self.crashes.push(Crash {
+                who: who.clone(),
+                at_ns,
+                next: None,
+            });
         }
         self.note(at_ns, client, || "CRASHES before its next request".into());
+    }
+
+    /// Records that a visit crashes instead of sending the write `step`.
+    pub fn note_crash_before(
+        &mut self,
+        cluster: &Cluster<'_, '_>,
+        (route, position): (Route, Position),
+        step: &Step,
+    ) {
+        if self.is_recorded {
+            let next = self.new_access(cluster, (route, position), step);
+            self.note(next.at_ns, route.client, || {
+                format!("CRASHES before it {}", next.action_in_words())
+            });
+            self.crashes.push(Crash {
+                who: next.who.clone(),
+                at_ns: next.at_ns,
+                next: Some(next),
+            });
+        }
     }
 
     pub fn note(&mut self, at_ns: u64, client: usize, text: impl FnOnce() -> String) {
@@ -208,58 +236,72 @@ impl Story {
         &mut self,
         cluster: &Cluster<'_, '_>,
         (route, position): (Route, Position),
-        id: RequestId,
-        key: &Key,
-        op: &ClientOp,
+        step: &Step,
     ) {
         if !self.is_recorded {
             return;
         }
 
-        let at_ns = cluster.now_ns();
-        let text = match op {
-            ClientOp::Get(_) => format!("reads {key}"),
-            ClientOp::Merge { .. } => format!("imports {key}"),
-            ClientOp::Put {
-                value: Value::Tombstone,
-                ..
-            } => format!("deletes {key}"),
-            ClientOp::Put { value, context, .. } => {
-                let blindly = if context.without_attempt(id) == Context::EMPTY {
-                    " without a context"
-                } else {
-                    ""
-                };
-                format!("writes {} to {key}{blindly}", value_in_words(value))
-            }
-            ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
-        };
+        let Step { request, key, op, .. } = step;
+        let access = self.new_access(cluster, (route, position), step);
+        let mut text = access.action_in_words();
+        if let ClientOp::Put { value, context, .. } = op
+            && *value != Value::Tombstone
+            && context.without_attempt(*request) == Context::EMPTY
+        {
+            text += " without a context";
+        }
+        text += &options_in_words(op);
 
-        let who = self.sender(route);
         self.open_accesses.insert(route.ticket, self.accesses.len());
-        if !matches!(op, ClientOp::Get(_)) {
+        if !access.is_read() {
             self.unconfirmed_writes.push(self.accesses.len());
         }
-        self.accesses.push(Access {
+        self.accesses.push(access);
+
+        let operation = Box::new((*request, key.clone(), op.clone()));
+        self.begin_request(cluster.now_ns(), (route, position), &text, Some(operation));
+    }
+
+    fn new_access(
+        &self,
+        cluster: &Cluster<'_, '_>,
+        (route, position): (Route, Position),
+        step: &Step,
+    ) -> Access {
+        let Step { request, key, op, .. } = step;
+        let who = self.sender(route);
+        let value_in_words = match op {
+            ClientOp::Put { value, .. } => value_beside(
+                value,
+                self.latest_answer(&who, key).into_iter().flat_map(values_in),
+            ),
+            _ => String::new(),
+        };
+        Access {
             who,
             ticket: route.ticket,
             position,
-            at_ns,
+            at_ns: cluster.now_ns(),
             ended_ns: u64::MAX,
-            request: id,
+            request: *request,
             key: key.clone(),
             op: op.clone(),
+            value_in_words,
             result: None,
             is_stored: false,
             keeps_one_value: cluster
                 .status(route.node)
                 .is_some_and(|status| status.effective_props_of_key(key).policy != Policy::KeepSiblings),
             updates: Vec::new(),
-        });
+        }
+    }
 
-        let text = text + &options_in_words(op);
-        let operation = Box::new((id, key.clone(), op.clone()));
-        self.begin_request(at_ns, (route, position), &text, Some(operation));
+    /// Returns the state of `key` that the visit `who` has seen last, or else that any visit has.
+    fn latest_answer(&self, who: &str, key: &Key) -> Option<&Answer> {
+        let recent = self.accesses.iter().rev().take(RECENT_ACCESSES_MAX);
+        let answered = recent.filter(|access| access.key == *key && access.answer().is_some());
+        answered.min_by_key(|access| access.who != who)?.answer()
     }
 
     pub fn begin_listing(&mut self, at_ns: u64, (route, position): (Route, Position), listing: &Listing) {

@@ -7,7 +7,7 @@ import platform
 import random
 import sys
 import warnings
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from typing import Any, ClassVar, Protocol, TypeVar
 
 from ._client import AsyncClient, Client
@@ -110,6 +110,9 @@ class App:
     allow_invalid_requests: ClassVar[bool] = False
     """If true, a request that nodes reject as invalid only raises its error, and does not fail the run."""
 
+    allow_no_requests: ClassVar[Collection[str]] = ()
+    """The names of the visits that need no request, such as one that clears a cache. Any other must send some."""
+
     def setup(self, v: Visit) -> Awaitable[None] | None:
         """Runs once before all visits."""
 
@@ -149,13 +152,23 @@ def definition_of(app: type[App]) -> dict[str, Any]:
         "has_setup": app.setup is not App.setup,
         "has_check": app.check is not App.check,
         "allows_invalid_requests": bool(app.allow_invalid_requests),
+        "allows_no_requests": _names(app.allow_no_requests),
         "bucket_types": [[name, dict(props)] for name, props in app.bucket_types.items()],
         "caveat": untested_python(),
     }
 
 
-def warn_of_misspellings(app: type[App]) -> None:
-    """Warns of a member that nothing uses, and whose name resembles one that `App` looks for and has not found."""
+def _names(names: Collection[str]) -> list[str]:
+    if isinstance(names, str) or not isinstance(names, Collection):
+        raise TypeError(f"allow_no_requests: {names!r}; expected a list of the names of visits")
+    return sorted(names)
+
+
+def misspellings(app: type[App]) -> Iterator[tuple[bool, str]]:
+    """Describes each member that nothing uses, and whose name resembles one that `App` looks for and has not found.
+
+    The first item of a pair is whether the member could be the check.
+    """
     own = {name: member for base in app.__mro__[: app.__mro__.index(App)] for name, member in vars(base).items()}
     used = {name for member in own.values() if inspect.isfunction(member) for name in member.__code__.co_names}
     unused = [name for name, member in own.items() if name not in used and name[0] != "_" and not _is_visit(member)]
@@ -166,11 +179,16 @@ def warn_of_misspellings(app: type[App]) -> None:
         for base in app.__mro__[app.__mro__.index(App) + 1 :]:
             if hook in vars(base):
                 text = f"{base.__name__}.{hook} is not used by `fuzz`; list {base.__name__} before App among the bases"
-                warnings.warn(text, stacklevel=3)
+                yield hook == "check", text
         for name in unused:
             is_close = difflib.SequenceMatcher(None, hook, name.lower()).ratio() >= 0.8
             if is_close or (hook == "check" and name.startswith(_OTHER_NAMES_OF_CHECK)):
-                warnings.warn(f"{app.__name__}.{name} is not used by `fuzz`; did you mean `{hook}`?", stacklevel=3)
+                text = f"{app.__name__}.{name} is not used by `fuzz`; did you mean `{hook}`?"
+                yield hook == "check" and _takes_visit(own[name]), text
+
+
+def _takes_visit(member: Any) -> bool:
+    return inspect.isfunction(member) and member.__code__.co_argcount == 2
 
 
 def untested_python() -> str | None:

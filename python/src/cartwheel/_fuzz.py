@@ -3,12 +3,13 @@
 import math
 import os
 import sys
-from contextlib import ExitStack
+import warnings
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ._app import App, definition_of, has_teardown, untested_python, warn_of_misspellings
+from ._app import App, definition_of, has_teardown, misspellings, untested_python
 from ._command import Scenario, scenario_file, seed_range, started
 
 if TYPE_CHECKING:
@@ -18,6 +19,11 @@ _DEFAULT_SEEDS = 100
 _VARIABLES_MAX = 10
 _HASH_NOTE = """
 Python orders sets of strings differently in each process. If the requests depend on that, set PYTHONHASHSEED=0."""
+
+_start_directory: str | None = None
+"""The working directory before a test changes it."""
+with suppress(OSError):
+    _start_directory = os.getcwd()
 
 
 class Failure(AssertionError):
@@ -55,6 +61,8 @@ class Summary:
     """The most siblings that any key had when it was read or written."""
     skipped: dict[str, int] = field(default_factory=dict)
     """How many cases the checks of the store's guarantees have skipped, by reason."""
+    visits_max: int = 0
+    """The number of visits in the longest run."""
 
     def __repr__(self) -> str:
         return self.text
@@ -67,7 +75,8 @@ def fuzz(
     *,
     failures: str | os.PathLike[str] = "fuzz-failures",
     shrink_seconds: float = 60.0,
-    crashes: float = 0.0,
+    crashes: float | None = None,
+    visits_per_run: int | None = None,
     workers: int | None = None,
     blocked_seconds: float = 5.0,
     seconds: float | None = None,
@@ -76,7 +85,7 @@ def fuzz(
 ) -> Summary:
     """Runs `app` once per seed, with the cluster and faults of `scenario`.
 
-    By default, each seed generates a short scenario with long outages, stale reads and clock skew. It runs 100 seeds,
+    By default, each seed generates a scenario with outages, crashes, stale reads and clock skew. It runs 100 seeds,
     or as many as start within `seconds`. `shard=(2, 4)` runs the second of every four seeds, and `fresh_seeds` shifts
     them to a random start. `CARTWHEEL_SECONDS`, `CARTWHEEL_SHARD` and `CARTWHEEL_SEEDS` override these options.
     `CARTWHEEL_DEADLINE` ends the search of all tests at one time.
@@ -86,9 +95,13 @@ def fuzz(
     `AssertionError`. From then on, the test runs that file first. If `CARTWHEEL_REPLAY` is set to such a file or to a
     seed, only that is run.
 
-    `crashes` is the probability that a visit crashes before each request except its first. `workers` is the number of
-    processes: by default one per core, unless runs change state that the test could read afterwards. A visit that is
-    blocked for `blocked_seconds` of real time, or computes for three times as long, aborts the campaign.
+    The default scenarios crash visits between two writes, unless `crashes` is 0. A higher value is the probability that
+    a visit also crashes before each request except its first, in any scenario. One default run in 19 is long: it begins
+    with 450 visits. With `visits_per_run`, every run begins with that many.
+
+    `workers` is the number of processes: by default one per core, unless runs change state that the test could read
+    afterwards. A visit that is blocked for `blocked_seconds` of real time, or computes for three times as long, aborts
+    the campaign.
     """
     __tracebackhide__ = True
     # Imported here, so that programs that only use the client do not load the simulation.
@@ -96,11 +109,12 @@ def fuzz(
     from ._simulation.shared_state import variables
     from ._simulation.workers import Workers, cores
 
-    definition = definition_of(app)
-    warn_of_misspellings(app)
+    definition = {**definition_of(app), "may_crash": crashes != 0}
+    crashes = crashes or 0.0
+    _require_checks(app)
     numbers = seed_range(_DEFAULT_SEEDS if seeds is None else seeds)
     _check_options(crashes, workers, blocked_seconds)
-    _check_limits(seconds, shard)
+    _check_limits(seconds, shard, visits_per_run)
     if caveat := untested_python():
         print(caveat, file=sys.stderr)
     with ExitStack() as stack:
@@ -112,6 +126,7 @@ def fuzz(
             "has_fresh_seeds": bool(fresh_seeds),
             "seconds": None if seconds == math.inf else seconds,
             "shard": shard,
+            "visits_per_run": visits_per_run,
             "threads": 1,
             "failures": os.fspath(failures),
             "shrink_seconds": min(max(shrink_seconds, 0), 1e9),
@@ -171,6 +186,17 @@ def _failure(result: dict[str, Any], session: "Session", before: dict[str, int])
     return failure
 
 
+def _require_checks(app: type[App]) -> None:
+    """Fails a test whose assertions would not run."""
+    __tracebackhide__ = True
+    if sys.flags.optimize:
+        raise Failure("The test would check nothing: `assert` statements are off. Run it without -O and PYTHONOPTIMIZE.")
+    for is_check, text in misspellings(app):
+        if is_check:
+            raise Failure(f"The test would not run its check: {text}")
+        warnings.warn(text, stacklevel=3)
+
+
 def _check_options(crashes: float, workers: int | None, blocked_seconds: float) -> None:
     if not 0 <= crashes < 1:
         raise ValueError(f"crashes: {crashes}; expected a probability below 1, such as 0.1")
@@ -180,7 +206,9 @@ def _check_options(crashes: float, workers: int | None, blocked_seconds: float) 
         raise ValueError(f"blocked_seconds: {blocked_seconds}; expected a positive number")
 
 
-def _check_limits(seconds: float | None, shard: tuple[int, int] | None) -> None:
+def _check_limits(seconds: float | None, shard: tuple[int, int] | None, visits_per_run: int | None) -> None:
+    if visits_per_run is not None and not (type(visits_per_run) is int and 1 <= visits_per_run <= 100_000):
+        raise ValueError(f"visits_per_run: {visits_per_run!r}; expected 1 to 100000, or None")
     if seconds is not None and not seconds > 0:
         raise ValueError(f"seconds: {seconds}; expected a positive number, or None")
     match shard:
@@ -208,5 +236,6 @@ def _identity(app: type[App], scenario: str, crashes: float) -> dict[str, Any]:
         "test": test.partition("::")[2] or app.__name__,
         "sources": [source] if (source := getattr(sys.modules.get(app.__module__), "__file__", None)) else [],
         "command": environment + command,
+        "directory": _start_directory,
         "owner": {"test": test, "application": app.__qualname__, "options": f"{script} {float(crashes)} {content}"},
     }

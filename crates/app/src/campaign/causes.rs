@@ -35,9 +35,11 @@ impl Campaign<'_> {
             }
         } else if let Some(Blame { who, mistake, .. }) = &outcome.mistake {
             let place = outcome.place(mistake);
-            cause.say(format!("{who} fails at {place}"));
+            let failure = format!("{who} fails at {place}");
             if is_testable && outcome.invalid.is_none() {
-                focus = self.test_requests(outcome, who, &mut cause);
+                focus = self.test_requests(outcome, (who, &failure), &mut cause);
+            } else {
+                cause.say(failure);
             }
         }
 
@@ -53,7 +55,7 @@ impl Campaign<'_> {
         if self.is_exact() { 1 } else { PASSES_MIN }
     }
 
-    fn test_requests(&self, failed: &Outcome, who: &str, cause: &mut Cause) -> Focus {
+    fn test_requests(&self, failed: &Outcome, failure: (&str, &str), cause: &mut Cause) -> Focus {
         let budget = self.budget(SECONDS_MAX);
         let run = |scenario: &ScenarioFile, story, variation: &Variation| {
             if !budget.is_left() || self.subject.is_stopped() {
@@ -79,7 +81,7 @@ impl Campaign<'_> {
             }
             Some(outcome)
         };
-        why::explain(failed, who, self.subject.definition(), &repeat, cause)
+        why::explain(failed, failure, self.subject.definition(), &repeat, cause)
     }
 
     fn test_suspects(&self, outcome: &Outcome, cause: &mut Cause) {

@@ -8,7 +8,7 @@ use cartwheel_sim::{Observers, ScenarioFile, saved_runs};
 
 use super::repeats::Recurrence;
 use super::verdict::{Kind, cause, whose_fault};
-use super::{Campaign, Failure, REPLAY, saved};
+use super::{Campaign, Failure, replay_command, saved};
 use crate::program::PROTOCOL;
 use crate::run::{Blame, Outcome};
 use crate::story::Story;
@@ -89,7 +89,7 @@ impl Campaign<'_> {
         let file = saved.is_ok().then_some(&*path);
         let mut failure = self.failure(&head, case.outcome, file, replay);
         if let Err(why) = saved {
-            let command = self.replay_command(&seed.to_string());
+            let command = replay_command::text(self.settings, seed.to_string().as_ref());
             failure.story += &format!("\n{why}\nreplay        {command}");
         }
         failure.seed = Some(seed);
@@ -167,7 +167,10 @@ impl Campaign<'_> {
         } else {
             "with a different digest than it records"
         };
-        let head = format!("{} fails {digest_note}.", file.display());
+        let head = format!(
+            "{} fails {digest_note}.",
+            replay_command::relative(self.settings, file).display()
+        );
         self.failure(&head, outcome, Some(file), recurrence.into())
     }
 
@@ -189,7 +192,7 @@ impl Campaign<'_> {
         );
         let command = match file {
             Some(file) => {
-                let command = self.replay_command(&file.display().to_string());
+                let command = replay_command::text(self.settings, file);
                 format!("\nreplay        {command}")
             }
             None => String::new(),
@@ -239,15 +242,20 @@ impl Campaign<'_> {
         })
     }
 
-    /// Says what to change if a visit has ended with an exception or a panic that may be no bug.
+    /// Says what to change after a crash, or after an exception or a panic that may be no bug.
     fn advice(&self, outcome: &Outcome) -> Option<String> {
         let Blame {
             who,
             mistake,
             follows_error,
         } = outcome.mistake.as_ref()?;
-        if !mistake.is_unexpected || !matches!(Kind::of(outcome), Some(Kind::Application(_))) {
+        if !matches!(Kind::of(outcome), Some(Kind::Application(_))) {
             return None;
+        }
+        if !mistake.is_unexpected {
+            let advice = "A crash can stop a visit between any two writes. So write in an order that is safe at each \
+                step, or store the intent first. The check must allow for visits that did not finish.";
+            return (!outcome.story.crashes.is_empty()).then(|| advice.into());
         }
 
         Some(if *follows_error {
@@ -303,12 +311,5 @@ impl Campaign<'_> {
             ),
         };
         rows + &format!("{}\n", row(label, text))
-    }
-
-    /// Returns the shell command that replays a file or a seed.
-    fn replay_command(&self, replay: &str) -> String {
-        let quoted = |word: &str| shlex::try_quote(word).map_or_else(|_| word.into(), String::from);
-        let words: Vec<String> = self.settings.command.iter().map(|word| quoted(word)).collect();
-        format!("{REPLAY}={} {}", quoted(replay), words.join(" "))
     }
 }

@@ -30,6 +30,8 @@ pub struct Plan {
     pub shard: Shard,
     /// No new seed is started after this time.
     pub deadline: Option<Instant>,
+    /// Whether this repeats a single run, which need not have every visit.
+    pub is_replay: bool,
 }
 
 impl Plan {
@@ -38,6 +40,7 @@ impl Plan {
             seeds: seed..seed.saturating_add(1),
             shard: Shard::WHOLE,
             deadline: None,
+            is_replay: true,
         }
     }
 
@@ -70,6 +73,7 @@ impl Plan {
             seeds,
             shard,
             deadline: budget.and_then(|budget| Instant::now().checked_add(budget)),
+            is_replay: false,
         })
     }
 

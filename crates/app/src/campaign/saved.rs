@@ -102,23 +102,19 @@ pub fn path(settings: &Settings, seed: u64) -> PathBuf {
     std::path::absolute(&path).unwrap_or(path)
 }
 
-/// Returns this campaign's saved failures by seed. A relative `failures` directory is looked for in and above
-/// the working directory and the test's own files.
-pub fn find(settings: &Settings) -> BTreeMap<u64, PathBuf> {
-    let starts = settings
-        .sources
-        .iter()
-        .flat_map(|source| source.canonicalize())
-        .chain(std::env::current_dir());
-    let mut directories = BTreeSet::new();
-    for start in starts {
-        directories.extend(
-            start
-                .ancestors()
-                .map(|directory| directory.join(&settings.failures)),
-        );
+/// Returns the directories in and above the working directory and the test's own files, innermost first.
+pub fn roots(settings: &Settings) -> Vec<PathBuf> {
+    let sources = settings.sources.iter().flat_map(|source| source.canonicalize());
+    let mut roots = Vec::new();
+    for start in sources.chain(std::env::current_dir()) {
+        roots.extend(start.ancestors().map(Path::to_owned));
     }
+    roots
+}
 
+/// Returns this campaign's saved failures by seed. A relative `failures` directory is looked for in all [`roots`].
+pub fn find(settings: &Settings) -> BTreeMap<u64, PathBuf> {
+    let directories = BTreeSet::from_iter(roots(settings).iter().map(|root| root.join(&settings.failures)));
     let files = directories
         .iter()
         .flat_map(std::fs::read_dir)

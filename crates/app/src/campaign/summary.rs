@@ -1,4 +1,6 @@
-//! Totals over the runs of a campaign. A campaign that tested nothing is reported as a failure.
+//! Totals over the runs of a campaign.
+
+mod untested;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,12 +12,11 @@ use cartwheel_sim::text::row;
 use cartwheel_sim::words::counted;
 use serde::Serialize;
 
-use super::Failure;
 use super::plan::Plan;
 use super::verdict::PROMISES;
 use crate::gateway::Traffic;
 use crate::met::Met;
-use crate::program::{CHECK, Definition, SETUP, Warning};
+use crate::program::{CHECK, SETUP, Warning};
 use crate::run::{Outcome, Tally};
 
 /// The result of a campaign in which every seed passed.
@@ -38,6 +39,8 @@ pub struct Summary {
     pub met: BTreeMap<String, BTreeMap<&'static str, u64>>,
     /// The most siblings that any key had when it was read or written.
     pub siblings_max: u64,
+    /// The number of visits in the longest run.
+    pub visits_max: usize,
     /// The number of saved failures that were rerun first and passed.
     pub saved: u64,
     /// The number of requests to real nodes that were blocked during the campaign because they came from
@@ -56,6 +59,8 @@ pub struct Summary {
     plan: Option<Plan>,
     #[serde(skip)]
     pub(super) is_of_command: bool,
+    #[serde(skip)]
+    pub(super) has_default_scenarios: bool,
     #[serde(skip)]
     pub(super) lacks_check: bool,
     #[serde(skip)]
@@ -86,6 +91,7 @@ impl Summary {
 
     pub(super) fn add(&mut self, outcome: Outcome) {
         self.seeds += 1;
+        self.visits_max = self.visits_max.max(outcome.expanded.app_visit.len());
         self.idle_seeds += usize::from(outcome.expanded.app_visit.is_empty());
 
         self.judgement.add(&outcome.report.judgement);
@@ -142,80 +148,14 @@ impl Summary {
         }
     }
 
-    /// Returns the summary, or a failure if the runs left some part of the application untested.
-    pub(super) fn checked(self, definition: &Definition) -> Result<Self, Box<Failure>> {
-        match self.complaint(definition) {
-            Some(complaint) => Err(complaint.into()),
-            None => Ok(self),
-        }
-    }
-
-    /// Returns whether these runs are enough for a verdict.
-    pub(super) fn may_end_early(&self, definition: &Definition) -> bool {
-        /// If so many seeds have left a visit untested, more are unlikely to help.
-        const SEEDS_ENOUGH: u64 = 20;
-
-        self.seeds >= SEEDS_ENOUGH || self.complaint(definition).is_none()
-    }
-
-    /// Says what the runs have left untested.
-    fn complaint(&self, definition: &Definition) -> Option<String> {
-        let seeds = counted(self.seeds as usize, "seed");
-        for name in definition.task_names() {
-            if let Some(why) = self.why_untested(name) {
-                return Some(format!("The test has not checked `{name}`: in {seeds}, it {why}"));
-            }
-        }
-
-        let mut all = Traffic::default();
-        for name in &definition.visits {
-            all += self.traffic[name];
-        }
-        // A test may do its work in the setup or the check, and have visits that only ping.
-        let has_answers = self.traffic.values().any(|traffic| traffic.answers > 0);
-        let why = match all {
-            Traffic {
-                answers: 0, contacts, ..
-            } if contacts == 0 || !has_answers => {
-                "no visit read or wrote any data. The visits may not be using a client, or may be \
-                 swallowing its errors"
-            }
-            Traffic {
-                writes: 1..,
-                answered_writes: 0,
-                ..
-            } => "all writes by visits failed. Propagate their errors to see why",
-            _ => return None,
-        };
-        Some(format!("The test has checked nothing: in {seeds}, {why}."))
-    }
-
-    /// Returns why the runs did not test the visit `name`, or `None` if they did.
-    fn why_untested(&self, name: &str) -> Option<String> {
-        if let Some(done @ 1..) = self.visits.get(name) {
-            let Traffic {
-                requests, answers, ..
-            } = self.traffic[name];
-            return (answers == 0 && requests >= *done).then(|| {
-                format!("sent {requests} requests, which all failed; propagate its errors to see why")
-            });
-        }
-
-        Some(match self.first_errors.get(name) {
-            Some((_, error)) => format!("always ended with an error, such as: {error}"),
-            None if self.crashes.contains_key(name) => "always crashed; lower the crash probability".into(),
-            None if name == CHECK => {
-                "never started, because the replicas never converged; use a scenario that repairs them".into()
-            }
-            None => "never started; use a longer scenario, or more seeds".into(),
-        })
-    }
-}
-
-impl Summary {
     fn write_seeds(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seeds = counted(self.seeds as usize, "seed");
-        write!(f, "ran           {seeds}, all passed")?;
+        let result = if self.seeds == 0 {
+            "so nothing was tested"
+        } else {
+            "all passed"
+        };
+        write!(f, "ran           {seeds}, {result}")?;
         if let Some(plan) = &self.plan {
             if plan.seeds.start > 0 {
                 write!(f, "; starting at {}", plan.seeds.start)?;
@@ -237,6 +177,16 @@ impl Summary {
         if self.lacks_check {
             let text = "the test has no `check`, so nothing was checked about the application's final data";
             writeln!(f, "{}", row("UNCHECKED", text))?;
+        }
+        if self.seeds > 0 && self.traffic.values().all(|traffic| traffic.writes == 0) {
+            writeln!(
+                f,
+                "{}",
+                row(
+                    "UNTESTED",
+                    "nothing was ever written, so all reads met an empty store"
+                )
+            )?;
         }
         if self.idle_seeds > 0 {
             let seeds = counted(self.idle_seeds, "seed");
@@ -278,9 +228,20 @@ impl Summary {
         }
 
         if self.crashes.is_empty() && !self.is_of_command {
-            let text = "none; set `crashes` to 0.1 to stop visits between their requests";
+            let text = "none; set `crashes` to 0.1 to stop visits between any two requests";
             writeln!(f, "{}", row("crashes", text))?;
         }
+
+        let option = match (self.has_default_scenarios, self.is_of_command) {
+            (true, true) => "--visits-per-run",
+            (true, false) => "`visits_per_run`",
+            (false, _) => "the scenario's `duration`",
+        };
+        let text = format!(
+            "{}; to test more data, raise {option}",
+            counted(self.visits_max, "visit")
+        );
+        writeln!(f, "{}", row("longest run", text))?;
 
         let how = if self.is_of_command {
             "by its port"
@@ -296,9 +257,12 @@ impl Summary {
     /// cannot encounter, such as a stale read if it never reads.
     fn write_met(&self, f: &mut fmt::Formatter<'_>, name: &str) -> fmt::Result {
         let Traffic { requests, writes, .. } = self.traffic[name];
-        if requests == 0 && self.is_of_command {
-            let text = "it sent no request to its ports; does it use real nodes?";
-            return writeln!(f, "{}", row("  UNTESTED", text));
+        if requests == 0 {
+            return writeln!(
+                f,
+                "{}",
+                row("  met", "nothing, because it read and wrote no data")
+            );
         }
 
         let mut met = Vec::new();

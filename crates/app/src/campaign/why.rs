@@ -4,14 +4,15 @@
 //! the run is repeated with one change, such as a read that also returns an overwritten value. Only changes
 //! that make the failure disappear are reported.
 //!
-//! [`HYPOTHESES`] lists what is tested, when, and where it stands in the explanation. `what_if`, `races` and
-//! `dropped` look for the request that is the cause. `reads`, `updates` and `listings` start from the effect:
+//! [`HYPOTHESES`] lists what is tested, when, and where it stands in the explanation. `what_if`, `races`, `merges`
+//! and `dropped` look for the request that is the cause. `reads`, `updates` and `listings` start from the effect:
 //! they look for what the failed visit should have read, and trace it to a write.
 
 mod circumstances;
 mod dropped;
 mod finding;
 mod listings;
+mod merges;
 mod races;
 mod reads;
 mod serial;
@@ -26,7 +27,7 @@ use cartwheel_core::{Answer, Key};
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::Cause;
 
-use self::finding::{Finding, Kind, places_in_words};
+use self::finding::{Event, Finding, Kind, chronicle};
 use self::writes::Write;
 use crate::program::{CHECK, Definition};
 use crate::run::{Outcome, Variation};
@@ -39,21 +40,22 @@ const FINDINGS_MAX: usize = 3;
 
 /// The possible explanations, in the order in which they are tested.
 #[rustfmt::skip]
-const HYPOTHESES: [(Hypothesis, Tested, Rank); 14] = [
+const HYPOTHESES: [(Hypothesis, Tested, Rank); 15] = [
     (Hypothesis::WrongClocks,    Tested::Always,                             Rank::Clocks),
-    (Hypothesis::Crashes,        Tested::Always,                             Rank::Circumstance),
+    (Hypothesis::Crashes,        Tested::Always,                             Rank::Outcome),
     (Hypothesis::Pauses,         Tested::Always,                             Rank::Circumstance),
     // This comes before the writes, because it shows which of them are suspects.
     (Hypothesis::OwnResults,     Tested::Always,                             Rank::OwnResult),
     (Hypothesis::FailedRead,     Tested::Always,                             Rank::Outcome),
     (Hypothesis::UnknownOutcome, Tested::Always,                             Rank::Outcome),
+    (Hypothesis::MissingWrite,   Tested::Unless(Hypothesis::UnknownOutcome), Rank::Outcome),
     (Hypothesis::SecondWinner,   Tested::Unless(Hypothesis::UnknownOutcome), Rank::Outcome),
     (Hypothesis::DroppedPart,    Tested::Always,                             Rank::OtherRequest),
     // Many a run passes without one of its errors, or with another order, so these are a last resort.
     (Hypothesis::OthersRead,     Tested::WithoutCause,                       Rank::OtherRequest),
     (Hypothesis::OthersListing,  Tested::WithoutCause,                       Rank::OtherRequest),
     (Hypothesis::FailedWrite,    Tested::WithoutCause,                       Rank::OtherRequest),
-    (Hypothesis::UnmergedField,  Tested::WithoutCause,                       Rank::OtherRequest),
+    (Hypothesis::WrongMerge,     Tested::WithoutCause,                       Rank::OtherRequest),
     (Hypothesis::Race,           Tested::WithoutCause,                       Rank::OtherRequest),
     (Hypothesis::Concurrency,    Tested::WithoutRequest,                     Rank::OtherRequest),
 ];
@@ -69,6 +71,8 @@ enum Hypothesis {
     FailedRead,
     /// A write returned an error, but took effect.
     UnknownOutcome,
+    /// A write failed without effect, and its visit swallowed the error or left an update half done.
+    MissingWrite,
     /// The conditions of two concurrent writes both held.
     SecondWinner,
     /// A write left out something that the key had.
@@ -78,8 +82,8 @@ enum Hypothesis {
     /// A listing of another visit returned the wrong keys.
     OthersListing,
     FailedWrite,
-    /// The application lost a field when it merged JSON siblings.
-    UnmergedField,
+    /// The application lost something when it merged siblings.
+    WrongMerge,
     /// A visit used a key while another was changing it.
     Race,
     /// The visits overlapped or met faults, in a way that no other hypothesis describes.
@@ -169,10 +173,11 @@ struct Inquiry<'a> {
     repeat: Repeat<'a>,
 }
 
-/// Adds to `cause` the reasons why the visit `who` failed, and returns what they are about.
+/// Adds to `cause` the events that led to the failure of the visit `who`, the sentence `failure`, and the
+/// conclusions. Returns what they are about.
 pub fn explain(
     failed: &Outcome,
-    who: &str,
+    (who, failure): (&str, &str),
     definition: &Definition,
     repeat: Repeat<'_>,
     cause: &mut Cause,
@@ -189,25 +194,26 @@ pub fn explain(
 
     let evidence = inquiry.test_hypotheses();
 
-    let mut focus = Focus {
-        clocks: evidence.clocks,
-        ..Focus::default()
-    };
-    let mut blamed = Vec::new();
-    for finding in evidence.explanation() {
-        for sentence in &finding.sentences {
-            cause.say(one_line(sentence));
-        }
-        focus.keys.extend(finding.key.clone());
-        focus
-            .requests
-            .extend(finding.blamed.iter().map(|request| request.position));
-        blamed.extend_from_slice(&finding.blamed);
-    }
-    for sentence in places_in_words(&failed.story, &blamed) {
+    let events = || evidence.explanation().flat_map(|finding| &finding.events);
+    let conclusions = evidence
+        .explanation()
+        .flat_map(|finding| finding.conclusions.clone());
+    for sentence in chronicle(&failed.story, events())
+        .into_iter()
+        .chain([failure.into()])
+        .chain(conclusions)
+    {
         cause.say(one_line(&sentence));
     }
-    focus
+
+    Focus {
+        requests: events().filter_map(Event::position).collect(),
+        keys: evidence
+            .explanation()
+            .filter_map(|finding| finding.key.clone())
+            .collect(),
+        clocks: evidence.clocks,
+    }
 }
 
 impl<'a> Inquiry<'a> {
@@ -246,11 +252,9 @@ impl<'a> Inquiry<'a> {
                 reads.into_iter().find_map(|index| self.stale_read(index))
             }
             Hypothesis::OthersListing => self.wrong_listing(|listed| listed.who != self.who),
-            Hypothesis::FailedWrite => self.failed_write(),
-            Hypothesis::UnmergedField => {
-                let reads = self.own_reads();
-                reads.into_iter().find_map(|index| self.unmerged_field(index))
-            }
+            Hypothesis::MissingWrite => self.failed_write(|write| self.is_missing(write)),
+            Hypothesis::FailedWrite => self.failed_write(|write| !self.is_missing(write)),
+            Hypothesis::WrongMerge => self.wrong_merge(),
             Hypothesis::Race => self.race(),
             Hypothesis::Concurrency => {
                 let has_other_explanation = evidence.explanation().next().is_some();
@@ -314,7 +318,12 @@ impl<'a> Inquiry<'a> {
 
     /// Returns what the visit that made the access at `index` had read from the same key before.
     fn earlier_answers(&self, index: usize) -> Vec<&'a Answer> {
-        answers_like(&self.accesses[index], &self.accesses[..index])
+        Vec::from_iter(self.earlier_reads(index).into_iter().map(|(_, answer)| answer))
+    }
+
+    /// Like [`Self::earlier_answers`], with the read of each.
+    fn earlier_reads(&self, index: usize) -> Vec<(&'a Access, &'a Answer)> {
+        reads_like(&self.accesses[index], &self.accesses[..index])
     }
 
     fn has_passed(&self, outcome: &Outcome) -> bool {
@@ -331,10 +340,10 @@ impl<'a> Inquiry<'a> {
     }
 }
 
-/// Returns the answers to the reads in `all` that have the visit and the key of `access`.
-fn answers_like<'a>(access: &Access, all: &'a [Access]) -> Vec<&'a Answer> {
+/// Returns the successful reads in `all` that have the visit and the key of `access`, with their answers.
+fn reads_like<'a>(access: &Access, all: &'a [Access]) -> Vec<(&'a Access, &'a Answer)> {
     let reads = all
         .iter()
         .filter(|other| other.is_read() && other.has_same_sender(access) && other.key == access.key);
-    reads.filter_map(Access::answer).collect()
+    reads.filter_map(|read| Some((read, read.answer()?))).collect()
 }

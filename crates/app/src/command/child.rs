@@ -10,7 +10,7 @@ use std::{fs, thread};
 
 use parking_lot::Mutex;
 
-use super::Options;
+use super::{Options, assertions};
 use crate::story::one_line;
 
 pub const PORT_VARIABLE: &str = "CARTWHEEL_FUZZ_PORT";
@@ -40,7 +40,9 @@ impl Child {
             .spawn()?;
 
         let (output, writer) = io::pipe()?;
-        let program = Command::new(&options.command[0])
+        let mut command = Command::new(&options.command[0]);
+        assertions::enable(&mut command);
+        let program = command
             .args(&options.command[1..])
             .env(PORT_VARIABLE, port.to_string())
             .stdin(Stdio::null())

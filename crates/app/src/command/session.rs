@@ -96,6 +96,11 @@ impl Session {
             )),
         })?;
         greeting.definition.allows_invalid_requests = options.allows_invalid_requests;
+        greeting
+            .definition
+            .allows_no_requests
+            .clone_from(&options.allows_no_requests);
+        greeting.definition.may_crash = options.crashes > 0.0;
         Ok((session, greeting))
     }
 

@@ -171,6 +171,11 @@ impl<'a> Visits<'a> {
             Event::Begin(task) if task.name == CHECK => self.begin_check(task, 0)?,
             Event::Begin(task) => self.begin(task)?,
             Event::Reply(ticket, reply) => self.on_reply(ticket, reply)?,
+            // The protocol cannot stop a single visit.
+            Event::Kill(_) => {
+                self.habits.outlasts_crashes.set();
+                return Ok(());
+            }
         }
         self.run_program()
     }

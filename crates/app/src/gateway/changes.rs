@@ -25,6 +25,8 @@ pub enum Change {
     /// The request succeeds at once, whatever the faults. A read sees all disks, and a write takes effect as
     /// soon as it can.
     Succeed,
+    /// Like `Succeed`, for this request and all later ones of its visit.
+    SucceedFromHere,
     /// The read gets this answer instead of its own, so that nothing else changes.
     Answer(Answer),
     /// The put has this value, and this expiry if there is one.
@@ -53,6 +55,7 @@ pub struct Positions {
     reads: usize,
     writes: BTreeMap<RequestId, usize>,
     listings: usize,
+    always_succeeds: bool,
 }
 
 impl Positions {
@@ -78,6 +81,16 @@ impl Positions {
     pub fn of_listing(&mut self) -> Position {
         self.listings += 1;
         self.at(Number::Listing(self.listings - 1))
+    }
+
+    /// Returns the change to the visit's latest request, given the one that is listed for it.
+    pub fn extend_success(&mut self, listed: Option<Change>) -> Option<Change> {
+        self.always_succeeds |= matches!(listed, Some(Change::SucceedFromHere));
+        if self.always_succeeds {
+            Some(Change::Succeed)
+        } else {
+            listed
+        }
     }
 
     fn at(&self, number: Number) -> Position {

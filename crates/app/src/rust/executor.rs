@@ -1,5 +1,6 @@
 //! Executes the visits of one run on a tokio runtime that is driven by the simulator's clock.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
@@ -12,7 +13,7 @@ use cartwheel_client::simulation::set_world;
 use cartwheel_client::{Client, Error};
 use cartwheel_sim::application::Ticket;
 use cartwheel_sim::streams::Draws;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{AbortHandle, LocalBoxFuture, abortable};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use tokio::runtime::{self, Handle, Runtime};
@@ -62,6 +63,8 @@ async fn run_parts(
 pub struct Executor<'a, S> {
     app: &'a App<S>,
     visits: FuturesUnordered<LocalBoxFuture<'static, Action>>,
+    /// The means to kill the latest visit of each client.
+    kills: BTreeMap<usize, AbortHandle>,
     state: Rc<S>,
     clients: Vec<Client>,
     clocks: Vec<Arc<Clock>>,
@@ -108,11 +111,12 @@ impl<'a, S: 'static> Executor<'a, S> {
         Self {
             app,
             visits: FuturesUnordered::new(),
+            kills: BTreeMap::new(),
             state,
             clients,
             clocks: clocks.iter().cloned().map(Arc::new).collect(),
             instances: clocks.iter().map(|_| Instances::default()).collect(),
-            crashes: if *allows_crashes { app.crashes } else { 0.0 },
+            crashes: app.crashes.filter(|_| *allows_crashes).unwrap_or(0.0),
             outbox,
             began,
             now_ns: 0,
@@ -128,7 +132,12 @@ impl<'a, S: 'static> Executor<'a, S> {
             name,
             id,
             seed,
+            follows_crash,
         } = task;
+        if follows_crash {
+            self.instances[client].clear();
+        }
+
         let random = Draws::from(u64::from(seed)).into();
         let outbox = self.outbox.clone();
         let is_setup_or_check = [SETUP, CHECK].contains(&&*name);
@@ -148,7 +157,7 @@ impl<'a, S: 'static> Executor<'a, S> {
             } else {
                 Arc::clone(&self.clocks[client])
             },
-            instances: instances.clone(),
+            instances,
             allows_invalid_requests: self.app.definition.allows_invalid_requests,
             outbox,
         });
@@ -162,11 +171,11 @@ impl<'a, S: 'static> Executor<'a, S> {
         let crashes = if is_setup_or_check { 0.0 } else { self.crashes };
         let running =
             AssertUnwindSafe(with_crashes(running, self.outbox.clone(), crashes, seed)).catch_unwind();
+        let (running, kill) = abortable(running);
+        self.kills.insert(client, kill);
         let ended = CLIENT.scope(client, running).map(move |result| {
+            let result = result.unwrap_or(Ok(Ending::Crashed));
             let ending = result.unwrap_or_else(|_| Ending::Failed(panics::take_last()));
-            if matches!(ending, Ending::Crashed) {
-                instances.clear();
-            }
             Action::End { client, ending }
         });
         self.visits.push(Box::pin(ended));
@@ -224,6 +233,7 @@ impl<S: 'static> Program for Executor<'_, S> {
                 self.begin(task);
             }
             Event::Reply(ticket, reply) => self.outbox.reply(ticket, reply),
+            Event::Kill(client) => self.kills[&client].abort(),
         }
         self.advance_to(now_ns);
 

@@ -6,10 +6,7 @@ use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Key};
 use cartwheel_sim::application::{AttemptFailure, Ticket, operation_in_words};
 
-use super::{
-    ANONYMOUS, NO_RESPONSE, answer_in_words, entries_in_words, failure_in_words, query_in_words,
-    value_in_words,
-};
+use super::{ANONYMOUS, NO_RESPONSE, answer_in_words, entries_in_words, failure_in_words, query_in_words};
 use crate::gateway::Position;
 
 /// One attempt of a get or a put.
@@ -25,6 +22,8 @@ pub struct Access {
     pub request: RequestId,
     pub key: Key,
     pub op: ClientOp,
+    /// The value of a put, in words that tell it from the key's previous values.
+    pub value_in_words: String,
     /// `None` if the client got no response.
     pub result: Option<Result<Answer, AttemptFailure>>,
     /// Whether a disk was found to hold this write, although it was not acknowledged.
@@ -45,6 +44,15 @@ pub struct Listed {
     pub ended_ns: u64,
     pub listing: Listing,
     pub entries: Vec<Entry>,
+}
+
+/// The crash of a visit.
+#[derive(Debug)]
+pub struct Crash {
+    pub who: String,
+    pub at_ns: u64,
+    /// The write that it was about to send, if that is known.
+    pub next: Option<Access>,
 }
 
 impl Listed {
@@ -98,6 +106,21 @@ impl Access {
         }
     }
 
+    /// Returns a phrase such as `writes [1] to carts/alice`.
+    pub fn action_in_words(&self) -> String {
+        let key = &self.key;
+        match &self.op {
+            ClientOp::Get(_) => format!("reads {key}"),
+            ClientOp::Merge { .. } => format!("imports {key}"),
+            ClientOp::Put {
+                value: Value::Tombstone,
+                ..
+            } => format!("deletes {key}"),
+            ClientOp::Put { .. } => format!("writes {} to {key}", self.value_in_words),
+            ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
+        }
+    }
+
     /// Returns a clause such as `add #2 wrote [1] to carts/alice at 0.1040 s`.
     pub fn in_words(&self) -> String {
         let Self { who, key, .. } = self;
@@ -113,7 +136,7 @@ impl Access {
                 value: Value::Tombstone,
                 ..
             } => format!("{who} deleted {key} {at}"),
-            ClientOp::Put { value, .. } => format!("{who} wrote {} to {key} {at}", value_in_words(value)),
+            ClientOp::Put { .. } => format!("{who} wrote {} to {key} {at}", self.value_in_words),
             ClientOp::Update { op, .. } => {
                 format!("{who} changed {key} by {} {at}", operation_in_words(op, None))
             }

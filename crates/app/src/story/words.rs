@@ -13,8 +13,9 @@ use cartwheel_riak::index::Kind;
 use cartwheel_sim::application::AttemptFailure;
 use cartwheel_sim::trace::data_type_in_words;
 
+use super::excerpts::{LETTERS_MAX, bytes_beside, bytes_in_words};
+
 const SIBLINGS_MAX: usize = 6;
-const VALUE_LETTERS_MAX: usize = 100;
 
 /// Describes the options that override the bucket's defaults.
 pub(super) fn options_in_words(op: &ClientOp) -> String {
@@ -83,20 +84,17 @@ pub fn answer_in_words(answer: &Answer) -> String {
     }
 
     let shown = answer.clone().shown_to_client(RequestId(0));
-    let values: Vec<String> = shown
-        .siblings
-        .versions()
-        .iter()
-        .map(|version| value_in_words(&version.value))
-        .collect();
-    match values.len() {
+    let versions = shown.siblings.versions();
+    let values = Vec::from_iter(
+        values_in(&shown)
+            .take(SIBLINGS_MAX)
+            .map(|value| value_beside(value, values_in(&shown))),
+    );
+    match versions.len() {
         _ if !shown.siblings.is_found() => "not found".into(),
         1 => values.concat(),
         count @ ..=SIBLINGS_MAX => format!("{count} siblings, {}", values.join(" and ")),
-        count => format!(
-            "{count} siblings, such as {}",
-            values[..SIBLINGS_MAX].join(" and ")
-        ),
+        count => format!("{count} siblings, such as {}", values.join(" and ")),
     }
 }
 
@@ -142,37 +140,44 @@ pub fn term_in_words(field: &[u8], term: &Bytes) -> String {
     match std::str::from_utf8(&term) {
         Ok("") => "``".into(),
         Ok(_) => format!("`{}`", bytes_in_words(&term)),
-        Err(_) => format!("`{}`", term[..term.len().min(VALUE_LETTERS_MAX)].escape_ascii()),
+        Err(_) => format!("`{}`", term[..term.len().min(LETTERS_MAX)].escape_ascii()),
     }
 }
 
 pub fn entries_in_words(entries: &[Entry]) -> String {
-    let keys = Vec::from_iter(entries.iter().map(|entry| &entry.key[..]));
-    if keys.is_empty() {
-        "nothing".into()
-    } else {
-        bytes_in_words(&keys.join(&b", "[..]))
-    }
+    entries_beside(entries, entries)
 }
 
-pub fn value_in_words(value: &Value) -> String {
+/// Describes `entries` so that a reader can tell them from `others`.
+pub fn entries_beside(entries: &[Entry], others: &[Entry]) -> String {
+    if entries.is_empty() {
+        return "nothing".into();
+    }
+    let [own, others] = [entries, others]
+        .map(|entries| Vec::from_iter(entries.iter().map(|entry| &entry.key[..])).join(&b", "[..]));
+    bytes_beside(&own, &[others])
+}
+
+pub fn values_in(answer: &Answer) -> impl DoubleEndedIterator<Item = &Value> {
+    answer.siblings.versions().iter().map(|version| &version.value)
+}
+
+/// Describes `value` so that a reader can tell it from the first few of `others`.
+pub fn value_beside<'a>(value: &Value, others: impl IntoIterator<Item = &'a Value>) -> String {
+    let body = |data: &Bytes| Content::from_data(data).map_or_else(|_| data.clone(), |content| content.value);
     match value {
         Value::Data(data) => {
-            bytes_in_words(&Content::from_data(data).map_or_else(|_| data.clone(), |content| content.value))
+            let others = others
+                .into_iter()
+                .take(SIBLINGS_MAX)
+                .filter_map(|other| match other {
+                    Value::Data(data) => Some(body(data)),
+                    _ => None,
+                });
+            bytes_beside(&body(data), &Vec::from_iter(others))
         }
         Value::Tombstone => "a delete".into(),
         Value::DataType(value) => data_type_in_words(value),
-    }
-}
-
-pub fn bytes_in_words(bytes: &[u8]) -> String {
-    let Ok(text) = std::str::from_utf8(bytes) else {
-        return format!("{} bytes", bytes.len());
-    };
-    match text.char_indices().nth(VALUE_LETTERS_MAX) {
-        Some((end, _)) => format!("{}... ({} bytes)", &text[..end], bytes.len()),
-        None if text.is_empty() => "an empty value".into(),
-        None => text.into(),
     }
 }
 

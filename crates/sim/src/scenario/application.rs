@@ -32,7 +32,7 @@ const PARTLY_USED: [(&str, &[&str]); 5] = [
 
 /// An `[[app_visit]]` section: one action of an application's client. If the client is still busy at that
 /// time, the visit starts as soon as it is free.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AppVisit {
     /// When the visit is due, relative to the start of the run.
@@ -50,6 +50,23 @@ pub struct AppVisit {
     pub pause: Option<Span>,
     /// The response after which it pauses, counting from 1, which is the default.
     pub pause_after: Option<u32>,
+    /// The number of acknowledged writes after which the client crashes, when it is about to write again.
+    pub crash_after_writes: Option<u32>,
+    /// The request that times out without reaching the cluster, counting from 1.
+    pub lose_request: Option<u32>,
+    /// The write that takes effect but times out, counting from 1.
+    pub lose_response: Option<u32>,
+}
+
+impl AppVisit {
+    /// Removes the pause, the crash, and the loss of a request or a response.
+    pub fn clear_faults(&mut self) {
+        self.pause = None;
+        self.pause_after = None;
+        self.crash_after_writes = None;
+        self.lose_request = None;
+        self.lose_response = None;
+    }
 }
 
 impl ScenarioFile {

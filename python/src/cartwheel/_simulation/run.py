@@ -123,6 +123,8 @@ class Run:
             name, line["id"], client, self._clusters[client], f"{seed} {self._seeds[seed]}", line["now_ns"]
         )
         if visit.id:
+            if line["follows_crash"]:
+                self._instances.pop(client, None)
             visit.clock = self._clocks[client]
             visit.instances = self._instances.setdefault(client, {})
         job = visit, Visit(self, self._clients[client], line["id"], line["seed"])
@@ -302,14 +304,16 @@ class Run:
         may_crash = self._crashes and visit.id and visit.requests and not visit.ending
         # A crash in a `finally` block must not hide an assertion error that is propagating.
         if may_crash and visit.stream("crashes").random() < self._crashes and not assertion_in(sys.exception()):
-            self._end(visit, "crashed")
-            self._instances.pop(visit.client, None)
-            self._has_crashed = True
-            if visit.task:
-                visit.task.cancel()
+            self.crash(visit)
             self.stop()
         visit.requests += 1
         return visit
+
+    def crash(self, visit: VisitState) -> None:
+        self._end(visit, "crashed")
+        self._has_crashed = True
+        if visit.task:
+            visit.task.cancel()
 
     def stop(self) -> NoReturn:
         self._unwinder.stop()

@@ -192,5 +192,7 @@ class Scheduler:
         self.now_ns, self.lines, self.clock_reads = line["now_ns"], self.lines + 1, 0
         if line["kind"] == "begin":
             self._run.begin(line)
+        elif line["kind"] == "kill":
+            self._run.crash(self._run.visits[line["client"]])
         elif on_reply := self._on_reply.pop(line["ticket"], None):
             on_reply(line)

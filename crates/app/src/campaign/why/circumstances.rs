@@ -1,8 +1,9 @@
 //! Asks whether the failure depends on what happened to the clients: crashes, pauses and wrong clocks.
 
-use super::{Finding, Inquiry};
+use super::what_if::swallowed;
+use super::{Event, Finding, Inquiry, Kind};
 use crate::run::Variation;
-use crate::story::{Clocks, Story};
+use crate::story::{Clocks, Crash, Story};
 
 /// How many of the latest pauses, and of the latest clock offsets, are mentioned.
 const CIRCUMSTANCES_MAX: usize = 4;
@@ -11,53 +12,57 @@ impl Inquiry<'_> {
     /// Tests whether the failure depends on crashed visits, and describes one, preferably one that wrote.
     pub(super) fn crashes(&self) -> Option<Finding> {
         let crashes = &self.failed.story.crashes;
-        let last_write = |who: &str| {
-            self.writes
-                .iter()
-                .rev()
-                .find(|write| write.first.who == who && write.is_applied())
-        };
-        let (who, at_ns) = crashes
+        let last_write = |crash: &Crash| self.latest_write_before(&crash.who, crash.at_ns);
+        let crash = crashes
             .iter()
-            .find(|(who, _)| last_write(who).is_some())
-            .or(crashes.first())?;
+            .rfind(|crash| last_write(crash).is_some())
+            .or(crashes.last())?;
         if !self.passes(Variation::NoCrashes) {
             return None;
         }
 
-        let before = last_write(who)
-            .map(|write| format!("{}. Then ", write.first.in_words()))
-            .unwrap_or_default();
-        let others = if crashes.len() > 1 {
-            format!(" {} visits crashed in total.", crashes.len())
-        } else {
-            String::new()
+        let Crash { who, at_ns, next } = crash;
+        let crashed = format!("{who} crashed at {:.4} s, before", *at_ns as f64 / 1e9);
+        let mut event = match next {
+            Some(next) => Event::from(next)
+                .worded(format!("{crashed} it {}", next.action_in_words()))
+                .blamed(),
+            None => Event::at(*at_ns, format!("{crashed} its next request")),
         };
-        let at = *at_ns as f64 / 1e9;
-        let mut finding = Finding::default();
-        finding.say(format!(
-            "{before}{who} crashed at {at:.4} s, before its next request.{others} Without crashes, the \
-             run passes"
-        ));
+
+        let mut finding = Finding {
+            kind: Kind::Effect,
+            ..Finding::default()
+        };
+        if let Some(write) = last_write(crash) {
+            finding = Finding::new(write.key(), [Event::from(write).blamed()]);
+            event = event.remark("That left its update half done");
+        }
+        if next.is_some() && self.failed.story.completed.contains(who) {
+            event = event.remark(format!("To the code, that request timed out. {}", swallowed(who)));
+        }
+        if crashes.len() > 1 {
+            event = event.remark(format!("{} visits crashed in total", crashes.len()));
+        }
         finding
-            .blamed
-            .extend(last_write(who).map(|write| write.first.into()));
+            .events
+            .push(event.remark("Without crashes, the run passes"));
         Some(finding)
     }
 
     pub(super) fn pauses(&self) -> Option<Finding> {
-        let pauses = &self.failed.story.pauses;
-        let latest = pauses.rchunks(CIRCUMSTANCES_MAX).next()?.join(", and ");
+        let latest = self.failed.story.pauses.rchunks(CIRCUMSTANCES_MAX).next()?;
 
         let mut scenario = self.failed.expanded.clone();
         for visit in &mut scenario.app_visit {
             visit.pause = None;
         }
 
-        let mut finding = Finding::default();
-        finding.say(format!(
-            "{latest}, as for a garbage collection. Without pauses, the run passes"
-        ));
+        let event = |(at_ns, clause): &(u64, String)| {
+            Event::at(*at_ns, clause.clone()).tail("as for a garbage collection")
+        };
+        let mut finding = Finding::of(latest.iter().map(event));
+        finding.conclusions.push("Without pauses, the run passes".into());
         self.passes_in(&scenario, Variation::None).then_some(finding)
     }
 
@@ -71,11 +76,11 @@ impl Inquiry<'_> {
         match (self.repeat)(&scenario, Story::default(), Variation::None) {
             Some(outcome) if self.has_passed(&outcome) => {
                 let latest = latest.join(", and ");
-                let mut finding = Finding::default();
-                finding.say(format!(
-                    "Clients have wrong clocks: {latest}. With correct clocks, the run passes"
-                ));
-                (Clocks::Matter, Some(finding))
+                let event = Event::at(0, format!("Clients have wrong clocks: {latest}"));
+                (
+                    Clocks::Matter,
+                    Some(Finding::of([event.remark("With correct clocks, the run passes")])),
+                )
             }
             Some(_) => (Clocks::Irrelevant, None),
             None => (Clocks::Unknown, None),

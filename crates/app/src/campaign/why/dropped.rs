@@ -1,18 +1,15 @@
-//! Asks what would have happened if a put had kept a part of the value that it replaced, or a merge a part of a
-//! sibling.
-
-use std::collections::BTreeSet;
+//! Asks what would have happened if a put had kept a part of the value that it replaced.
 
 use cartwheel_core::version::{Expiry, Value, Version};
 use cartwheel_riak::content::{Content, Pair};
-use serde_json::{Map, Value as Json, json};
+use serde_json::Value as Json;
 
-use super::reads::as_siblings;
+use super::merges::{has_siblings, merging};
 use super::what_if::Experiment;
 use super::writes::Write;
-use super::{Finding, Inquiry, SUSPECTS_MAX};
+use super::{Event, Finding, Inquiry, SUSPECTS_MAX};
 use crate::gateway::Change;
-use crate::story::{bytes_in_words, value_in_words};
+use crate::story::{bytes_in_words, value_beside};
 
 /// How many of the dropped parts a finding names.
 const NAMED_MAX: usize = 3;
@@ -48,55 +45,6 @@ impl<'a> Inquiry<'a> {
         })
     }
 
-    /// Tests whether the code after the read at `index` loses a field when it merges JSON siblings.
-    pub(super) fn unmerged_field(&self, index: usize) -> Option<Finding> {
-        let read = &self.accesses[index];
-        let answer = read.answer()?;
-        let contents = answer
-            .siblings
-            .versions()
-            .iter()
-            .filter_map(|version| content_of(&version.value));
-        let siblings: Vec<(Content, Map<String, Json>)> = contents
-            .map(|content| {
-                serde_json::from_slice(&content.value)
-                    .ok()
-                    .map(|fields| (content, fields))
-            })
-            .collect::<Option<_>>()?;
-
-        let names = BTreeSet::from_iter(siblings.iter().flat_map(|(_, fields)| fields.keys()));
-        for name in names.into_iter().take(SUSPECTS_MAX) {
-            let mut parts = Vec::new();
-            let mut values = Vec::new();
-            for (content, fields) in &siblings {
-                let mut completed = Json::Object(fields.clone());
-                for value in siblings.iter().filter_map(|(_, other)| other.get(name)) {
-                    add_json(&mut completed, json!({ name: value }), None, &mut parts);
-                }
-                values.push(
-                    Content {
-                        value: completed.to_string().into(),
-                        ..content.clone()
-                    }
-                    .to_value(),
-                );
-            }
-
-            if !parts.is_empty()
-                && self.passes_with(index, as_siblings(values.iter(), answer.context().0.latest()))
-            {
-                let name = bytes_in_words(name.as_bytes());
-                let proof = format!(
-                    "If each sibling also has the `{name}` of the others, the run passes. So the code after that \
-                     read must merge them, and loses a part of `{name}`"
-                );
-                return Some(Finding::new(&read.key, [read.in_words(), proof]).blaming(read));
-            }
-        }
-        None
-    }
-
     /// Returns the experiment in which `write` keeps `part`, if it has dropped any of that.
     fn keeping(&self, write: &Write<'a>, part: Part) -> Option<Experiment> {
         let mut restored = Restored {
@@ -110,7 +58,7 @@ impl<'a> Inquiry<'a> {
             let before = restored.parts.len();
             restored.add(part, old, write);
             if restored.parts.len() > before {
-                replaced.push(value_in_words(&old.value));
+                replaced.push(value_beside(&old.value, write.first.value()));
             }
         }
         if replaced.is_empty() {
@@ -126,17 +74,20 @@ impl<'a> Inquiry<'a> {
             let more = format!("{} more", parts.len() - NAMED_MAX);
             parts.splice(NAMED_MAX.., [more]);
         }
-        let sentence = format!(
-            "{}, and so replaced {}. That dropped {}",
-            write.first.in_words(),
-            replaced.join(" and "),
-            parts.join(", and ")
-        );
+        let wrote = Event::from(write)
+            .tail(format!("and so replaced {}", replaced.join(" and ")))
+            .remark(format!("That dropped {}", parts.join(", and ")));
+        let mut finding = Finding::new(write.key(), [wrote.blamed()]);
+        if let Some((read, _)) = self.earlier_reads(write.index).pop()
+            && has_siblings(read)
+        {
+            finding.events.push(merging(read));
+        }
         Some(Experiment {
             position: write.first.position,
             change: Change::Put(content.to_value(), expiry),
             condition: "the write keeps that",
-            finding: Finding::new(write.key(), [sentence]).blaming(write.first),
+            finding,
         })
     }
 
@@ -191,7 +142,7 @@ impl Restored {
     }
 }
 
-fn content_of(value: &Value) -> Option<Content> {
+pub(super) fn content_of(value: &Value) -> Option<Content> {
     match value {
         Value::Data(data) => Content::from_data(data).ok(),
         _ => None,
@@ -210,7 +161,7 @@ fn add_pairs(new: &mut Vec<Pair>, mut old: Vec<Pair>, what: &str, parts: &mut Ve
 }
 
 /// Adds the fields and items that `new` lacks, at any depth. `field` is the name under which both stand.
-fn add_json(new: &mut Json, old: Json, field: Option<&str>, parts: &mut Vec<String>) {
+pub(super) fn add_json(new: &mut Json, old: Json, field: Option<&str>, parts: &mut Vec<String>) {
     let of = field.map(|name| format!(" of `{name}`")).unwrap_or_default();
 
     match (new, old) {
@@ -239,6 +190,8 @@ fn add_json(new: &mut Json, old: Json, field: Option<&str>, parts: &mut Vec<Stri
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

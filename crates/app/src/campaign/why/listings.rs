@@ -8,10 +8,10 @@ use cartwheel_core::version::{Siblings, Value};
 
 use super::reads::as_siblings;
 use super::writes::Write;
-use super::{Finding, Inquiry, SUSPECTS_MAX};
+use super::{Event, Finding, Inquiry, SUSPECTS_MAX};
 use crate::gateway::entries_of;
 use crate::run::Variation;
-use crate::story::{Listed, entries_in_words, term_in_words};
+use crate::story::{Listed, entries_beside, term_in_words};
 
 impl Inquiry<'_> {
     /// Examines the listings that satisfy `is_wanted`, latest first.
@@ -67,12 +67,12 @@ impl Inquiry<'_> {
 
         let write = blamed?;
         let proof = self.proof(index, entries)?;
-        let sentences = [listed.in_words(), self.why_unlisted(listed, write), proof];
-        Some(
-            Finding::new(write.key(), sentences)
-                .blaming(listed)
-                .blaming(write.first),
-        )
+        let mut finding = Finding::new(write.key(), self.why_unlisted(listed, write));
+        finding.events.extend([
+            Event::from(*write).blamed(),
+            Event::from(listed).remark(proof).blamed(),
+        ]);
+        Some(finding)
     }
 
     /// Looks for failed writes that the application has taken for successful.
@@ -127,9 +127,11 @@ impl Inquiry<'_> {
                 key: Bytes::copy_from_slice(write.key().key()),
             });
             if let Some(proof) = self.proof(index, entries) {
-                let wrote = format!("{}, {why}", write.first.in_words());
-                findings
-                    .push(Finding::new(write.key(), [listed.in_words(), wrote, proof]).blaming(write.first));
+                let events = [
+                    Event::from(*write).tail(why).blamed(),
+                    Event::from(listed).remark(proof).blamed(),
+                ];
+                findings.push(Finding::new(write.key(), events));
             }
         }
 
@@ -140,46 +142,44 @@ impl Inquiry<'_> {
     /// Says that the run passes if the listing returns `entries`, if it does.
     fn proof(&self, index: usize, mut entries: Vec<Entry>) -> Option<String> {
         entries.sort();
-        let proof = format!("If it returns {}, the run passes", entries_in_words(&entries));
+        let words = entries_beside(&entries, &self.failed.story.listings[index].entries);
+        let proof = format!("If it returns {words}, the run passes");
         self.passes(Variation::Listing(index, entries)).then_some(proof)
     }
 
-    fn why_unlisted(&self, listed: &Listed, write: &Write<'_>) -> String {
-        let wrote = write.first.in_words();
+    fn why_unlisted(&self, listed: &Listed, write: &Write<'_>) -> Vec<Event> {
         let others = || {
             self.writes_of(write.key())
                 .filter(|other| other.has_taken_effect() && other.first.at_ns < listed.ended_ns)
         };
 
-        if !write.has_taken_effect() {
-            let result = if write.last.ended_ns > listed.ended_ns {
-                "which had not arrived yet"
-            } else {
-                "but got an error, and the write has not taken effect"
-            };
-            format!("{wrote}, {result}")
+        let remark = if !write.has_taken_effect() && write.last.ended_ns > listed.ended_ns {
+            "It had not arrived when the query ended"
+        } else if !write.has_taken_effect() {
+            "The write has not taken effect"
         } else if write.acknowledgement().is_none() {
-            format!("{wrote}, and got an error. The write took effect, but the result does not show it")
+            "The write took effect, but the query does not show it"
         } else if write.last.ended_ns > listed.at_ns {
-            format!("{wrote}, which had not been acknowledged when the query began. A query is not a lock")
+            "It had not been acknowledged when the query began. A query is not a lock"
         } else if let Some(later) = others().find(|other| other.replaces(write)) {
-            format!(
-                "{wrote}. Then {}, which replaced that value and its index entries",
-                later.first.in_words()
-            )
+            let tail = format!(
+                "and so replaced the value of {} and its index entries",
+                write.first.who
+            );
+            return vec![Event::from(later).tail(tail).blamed()];
         } else if let Some(other) = others().find(|other| other.is_concurrent_with(write)) {
-            format!(
-                "{}. A query matches every value that is kept",
-                self.concurrency_in_words(other, write)
-            )
+            let [earlier, later] = self.concurrency(other, write);
+            return vec![earlier, later.remark("A query matches every value that is kept")];
         } else if write.has_ttl() {
-            format!("{wrote}, with a time to live. It had expired, or the result was stale")
+            "It had a time to live. So it had expired, or the query's result was stale"
         } else {
-            format!(
-                "That result was stale, as any query can be: {wrote}, which was acknowledged before \
-                 the query began"
-            )
-        }
+            let remark = format!(
+                "That result was stale, as any query can be: the write of {} was acknowledged before it began",
+                write.first.who
+            );
+            return vec![Event::from(listed).remark(remark)];
+        };
+        vec![Event::from(write).remark(remark)]
     }
 }
 
@@ -205,11 +205,11 @@ fn why_unmatched(listed: &Listed, write: &Write<'_>) -> Option<String> {
         return None;
     }
     if matches(&[]) {
-        return Some("but that key is on a later page of the result".into());
+        return Some("a key that is on a later page of the query's result".into());
     }
 
     let Query::Index { field, .. } = &listed.listing.query else {
-        return Some("but that key is outside the range".into());
+        return Some("a key that is outside the query's range".into());
     };
     let mut terms = Vec::new();
     for (name, term) in cartwheel_riak::index::entries(data) {
@@ -218,10 +218,10 @@ fn why_unmatched(listed: &Listed, write: &Write<'_>) -> Option<String> {
         }
     }
     if terms.is_empty() {
-        return Some("without an entry in that index".into());
+        return Some("without an entry in the queried index".into());
     }
     Some(format!(
-        "indexed under {}, which is outside the range",
+        "indexed under {}, which is outside the query's range",
         terms.join(" and ")
     ))
 }

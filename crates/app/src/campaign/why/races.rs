@@ -4,9 +4,10 @@ use cartwheel_core::Key;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{AppVisit, Span};
 
-use super::{Finding, Inquiry, SUSPECTS_MAX};
+use super::merges::{has_siblings, merging};
+use super::{Event, Finding, Inquiry, SUSPECTS_MAX};
 use crate::run::{Outcome, Variation};
-use crate::story::{Access, Story, shown_values};
+use crate::story::{Access, Story};
 
 /// The time that a delayed visit leaves for the last write to reach all replicas.
 const MARGIN_NS: u64 = 50_000_000;
@@ -81,34 +82,29 @@ impl<'a> Inquiry<'a> {
         let of_key = conflicts.iter().filter(|(own, _)| own.key == *key);
         let (own, other) = *of_key.rev().max_by_key(|(_, other)| self.end_ns(&other.who))?;
 
-        let mut finding = Finding::new(&own.key, [own.in_words()]).blaming(own);
-        finding.say(format!("Meanwhile, {}", other.in_words()));
+        let overlap = Event::from(other).remark(format!("Its visit overlapped with {}", own.who));
+        let mut finding = Finding::new(&own.key, [Event::from(own).blamed(), overlap.blamed()]);
         let is_later_write =
             |next: &&Access| next.has_same_sender(own) && next.at_ns > own.at_ns && !next.is_read();
         let writes = self.accesses.iter().filter(is_later_write);
         if let Some(next) = writes.min_by_key(|next| next.key != own.key) {
-            let wrote = next.in_words();
-            finding.say(format!(
-                "Then {wrote}. Nothing keeps other clients out between two requests"
-            ));
-            finding = finding.blaming(next);
+            let remark = "Nothing keeps other clients out between two requests";
+            finding.events.push(Event::from(next).remark(remark).blamed());
         }
-        finding.say(format!(
+        finding.conclusions.push(format!(
             "If {} runs after {} has ended, the run passes",
             own.who, other.who
         ));
 
         // The store keeps both writes, so the mistake may be in the code that merges them.
-        let mut reads = self.own_reads().into_iter().map(|index| &self.accesses[index]);
-        let has_siblings = |read: &&Access| read.answer().is_some_and(|answer| shown_values(answer) > 1);
-        if let Some(read) = reads.find(|read| read.key == own.key && has_siblings(read)) {
-            finding.say(format!(
-                "{}. The code after that read must merge them",
-                read.in_words()
-            ));
-            finding.blamed.insert(0, read.into());
-        }
-        Some(finding.blaming(other))
+        let merges = self
+            .accesses
+            .iter()
+            .filter(|read| read.is_read() && read.key == own.key && has_siblings(read));
+        finding
+            .events
+            .extend(merges.min_by_key(|read| read.who != self.who).map(merging));
+        Some(finding)
     }
 }
 

@@ -7,11 +7,12 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 
+use super::merges::merging;
 use super::writes::Write;
-use super::{Finding, Inquiry, Kind};
+use super::{Event, Finding, Inquiry, Kind};
 use crate::gateway::{Change, Changes};
 use crate::run::Variation;
-use crate::story::{Access, answer_in_words, value_in_words, value_tokens};
+use crate::story::{Access, answer_in_words, shown_values, value_beside, value_tokens, values_in};
 
 /// How many of a key's latest writes a search tries.
 const WRITES_MAX: usize = 24;
@@ -57,13 +58,15 @@ impl<'a> Inquiry<'a> {
             return None;
         }
 
-        let wrote = last.first.in_words();
-        let mut finding = Finding::new(&read.key, [read.in_words()]).blaming(read);
-        finding.say(format!(
-            "That read was stale, which is possible unless PR + PW > N: {wrote}, which was acknowledged \
-             before the read began. With a fresh response, the run passes"
-        ));
-        Some(finding)
+        let remark = format!(
+            "That read was stale, which is possible unless PR + PW > N: the write of {} was acknowledged before \
+             it began. With a fresh response, the run passes",
+            last.first.who
+        );
+        Some(Finding::new(
+            &read.key,
+            [Event::from(*last), Event::from(read).remark(remark).blamed()],
+        ))
     }
 
     /// Looks for values that are missing from the read, or that it should have returned without their
@@ -110,7 +113,7 @@ impl<'a> Inquiry<'a> {
             } else {
                 " and the later values"
             };
-            let proof = format!("also returns {}{more}", text_of(missing[0]));
+            let proof = format!("also returns {}{more}", text_of(missing[0], answer));
             return Some((missing[0], proof));
         }
         None
@@ -126,7 +129,7 @@ impl<'a> Inquiry<'a> {
                 && self.may_be_missed(index, write)
                 && self.passes_with(index, as_siblings(write.first.value().into_iter(), written_at))
             {
-                return self.explain_write(read, write, &format!("returns only {}", text_of(write)));
+                return self.explain_write(read, write, &format!("returns only {}", text_of(write, answer)));
             }
         }
         None
@@ -165,8 +168,7 @@ impl<'a> Inquiry<'a> {
     /// Explains what became of the write `wanted`. `proof` is the change to `read` that makes the run pass.
     fn explain_write(&self, read: &Access, wanted: &Write<'a>, proof: &str) -> Option<Finding> {
         let answer = read.answer()?;
-        let wrote = wanted.first.in_words();
-        let mut finding = Finding::new(&read.key, [read.in_words()]);
+        let mut finding = Finding::new(&read.key, []);
         let replacing = self
             .writes_of(&read.key)
             .find(|write| write.first.at_ns < read.ended_ns && write.is_applied() && write.replaces(wanted));
@@ -175,67 +177,78 @@ impl<'a> Inquiry<'a> {
             finding.kind = Kind::Ordinary;
         }
 
+        let mut fate = None;
         if wanted.is_among(answer) && !shows_value_of(answer, wanted) {
-            finding.say(format!("{wrote}. Its time to live had ended, so it had expired"));
+            fate = Some("Its time to live ended before the read, so it had expired");
         } else if wanted.is_among(answer) {
             finding
-                .sentences
-                .extend(self.describe_concurrent_writes(answer, Some(wanted)));
+                .events
+                .extend(self.concurrent_writes(answer, Some(wanted)));
+            finding
+                .events
+                .extend((shown_values(answer) > 1).then(|| merging(read)));
         } else if wanted.has_unmet_condition() && !wanted.is_applied() {
-            finding.say(format!(
-                "{wrote}, on a condition that did not hold. The node refused it, and stored nothing"
-            ));
+            fate = Some("Its condition did not hold. The node refused it, and stored nothing");
         } else if !wanted.is_applied() {
-            finding.say(format!(
-                "{wrote}, but got an error, and no read returned that value"
-            ));
+            fate = Some("No read returned that value");
         } else if let Some(replacing) = replacing {
-            finding.say(wrote);
             finding = self.explain_replacement(wanted, replacing, finding)?;
         } else if wanted.has_ttl() {
-            finding.say(format!(
-                "{wrote}. No write replaced it, but it had a time to live"
-            ));
+            fate = Some("No write replaced it, but it had a time to live");
         } else if wanted.is_known_to(answer) {
-            finding.say(format!(
-                "{wrote}. Another write replaced it without reading it, as happens in a single-value bucket"
-            ));
+            fate = Some("Another write replaced it without reading it, as happens in a single-value bucket");
         } else {
-            finding.say(format!("{wrote}, and the read does not show that yet"));
+            fate = Some("The read below does not show that yet");
         }
 
-        finding.say(format!("If the read {proof}, the run passes"));
-        finding.blamed.extend(replacing.map(|write| write.first.into()));
-        if replacing.is_none() {
-            let is_sibling = |other: &&Write<'a>| other.is_among(answer) && other.is_concurrent_with(wanted);
-            let sibling = self.writes_of(&read.key).find(is_sibling);
-            finding = finding.blaming(wanted.first);
-            finding.blamed.extend(sibling.map(|write| write.first.into()));
-        }
+        finding
+            .events
+            .push(fate.into_iter().fold(wanted.into(), Event::remark));
+        finding
+            .events
+            .push(Event::from(read).remark(format!("If the read {proof}, the run passes")));
+        let blamed = match replacing {
+            Some(replacing) => vec![replacing],
+            None => {
+                let is_sibling =
+                    |other: &&Write<'a>| other.is_among(answer) && other.is_concurrent_with(wanted);
+                Vec::from_iter(
+                    self.writes_of(&read.key)
+                        .find(is_sibling)
+                        .into_iter()
+                        .chain([wanted]),
+                )
+            }
+        };
+        finding
+            .events
+            .extend(blamed.into_iter().map(|write| Event::from(write).blamed()));
         Some(finding)
     }
 
     /// Adds to `finding` how `new` came to replace `old`. Discards the finding if the new value only added to
     /// the old one. Such a key is intact, even if a check passes with less data.
     fn explain_replacement(&self, old: &Write<'a>, new: &Write<'a>, mut finding: Finding) -> Option<Finding> {
-        let reads = self.earlier_answers(new.index);
-        let wrote = new.first.in_words();
-        match reads[..] {
-            [first, .., last] if !old.is_known_to(first) && old.is_known_to(last) => {
-                finding.say(format!(
-                    "{wrote}, and so replaced that value. Its first read had returned {}, but it sent the \
-                 context of a later read",
-                    answer_in_words(first)
-                ));
-            }
-            [.., last] if last.siblings.versions().len() > 1 => {
-                finding.say(format!(
-                    "{wrote}, and so replaced all that it had read: {}",
-                    answer_in_words(last)
-                ));
+        let replaced = format!("and so replaced the value of {}", old.first.who);
+        let wrote = Event::from(new);
+        match self.earlier_reads(new.index)[..] {
+            [(first_read, first), .., (last_read, last)]
+                if !old.is_known_to(first) && old.is_known_to(last) =>
+            {
+                let remark =
+                    "It sent the context of a later read, which had a value that its first read lacked";
                 finding
-                    .sentences
-                    .extend(self.describe_concurrent_writes(last, Some(old)));
+                    .events
+                    .extend([Event::from(first_read).blamed(), Event::from(last_read).blamed()]);
+                finding.events.push(wrote.tail(replaced).remark(remark));
+            }
+            [.., (read, last)] if last.siblings.versions().len() > 1 => {
+                finding.events.extend(self.concurrent_writes(last, Some(old)));
+                finding.events.push(merging(read));
+                finding.events.push(wrote.tail(format!(
+                    "and so replaced all that it had read: {}",
+                    answer_in_words(last)
+                )));
             }
             _ if new.first.value() != Some(&Value::Tombstone)
                 && tokens_of(old).is_subset(&tokens_of(new)) =>
@@ -243,54 +256,50 @@ impl<'a> Inquiry<'a> {
                 return None;
             }
             _ => {
-                finding.say(format!("{wrote}, and so replaced that value"));
+                finding.events.push(wrote.tail(replaced));
                 finding.kind = Kind::Ordinary;
             }
         }
         Some(finding)
     }
 
-    /// Describes two concurrent writes that are siblings in `read`, including `preferred` if possible.
-    pub(super) fn describe_concurrent_writes(
-        &self,
-        read: &Answer,
-        preferred: Option<&Write<'a>>,
-    ) -> Option<String> {
+    /// Tells of two concurrent writes that are siblings in `read`, including `preferred` if possible.
+    pub(super) fn concurrent_writes(&self, read: &Answer, preferred: Option<&Write<'a>>) -> Vec<Event> {
         let shown = || self.writes.iter().filter(|write| write.is_among(read));
         let one = preferred
             .filter(|write| write.is_among(read))
-            .or_else(|| shown().next())?;
-        let other = shown().find(|other| one.is_concurrent_with(other))?;
-        Some(self.concurrency_in_words(one, other))
+            .or_else(|| shown().next());
+        let pair = one.and_then(|one| Some((one, shown().find(|other| one.is_concurrent_with(other))?)));
+        pair.into_iter()
+            .flat_map(|(one, other)| self.concurrency(one, other))
+            .collect()
     }
-}
 
-impl Inquiry<'_> {
-    pub(super) fn concurrency_in_words(&self, one: &Write<'_>, other: &Write<'_>) -> String {
+    pub(super) fn concurrency(&self, one: &Write<'_>, other: &Write<'_>) -> [Event; 2] {
+        let [earlier, later] = if one.index < other.index {
+            [one, other]
+        } else {
+            [other, one]
+        };
         let result = if one.last.keeps_one_value || other.last.keeps_one_value {
             "and this bucket shows only one"
         } else {
             "so the store kept both as siblings"
         };
-        let has_read = |reader: &Write<'_>, written: &Write<'_>| {
-            let answers = self.earlier_answers(reader.index);
-            answers.iter().any(|answer| written.is_among(answer))
-        };
-        let reason = match [(other, one), (one, other)]
-            .into_iter()
-            .find(|(reader, written)| has_read(reader, written))
+        let reason = if self
+            .earlier_answers(later.index)
+            .iter()
+            .any(|answer| earlier.is_among(answer))
         {
-            Some((reader, _)) => format!(
-                "{} had read the other value, but did not send the context of that read",
-                reader.first.who
-            ),
-            None => "Neither had read the other's value".to_owned(),
+            "It had read that value, but did not send the context of that read"
+        } else {
+            "Neither had read the other's value"
         };
-        format!(
-            "{}, and {}. {reason}, {result}",
-            one.first.in_words(),
-            other.first.in_words()
-        )
+        let remark = format!(
+            "That was concurrent with the write of {}. {reason}, {result}",
+            earlier.first.who
+        );
+        [earlier.into(), Event::from(later).remark(remark)]
     }
 }
 
@@ -321,16 +330,16 @@ pub fn as_siblings<'v>(values: impl Iterator<Item = &'v Value>, written_at: Wall
     Siblings::from_versions(versions.collect())
 }
 
-fn values_in(answer: &Answer) -> impl Iterator<Item = &Value> {
-    answer.siblings.versions().iter().map(|version| &version.value)
-}
-
 fn shows_value_of(answer: &Answer, write: &Write<'_>) -> bool {
     values_in(answer).any(|value| Some(value) == write.first.value())
 }
 
-fn text_of(write: &Write<'_>) -> String {
-    write.first.value().map(value_in_words).unwrap_or_default()
+/// Describes the value of `write` so that a reader can tell it from those in `answer`.
+fn text_of(write: &Write<'_>, answer: &Answer) -> String {
+    let value = write.first.value();
+    value
+        .map(|value| value_beside(value, values_in(answer)))
+        .unwrap_or_default()
 }
 
 fn tokens_of(write: &Write<'_>) -> BTreeSet<String> {

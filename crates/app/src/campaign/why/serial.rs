@@ -6,7 +6,7 @@ use cartwheel_core::Answer;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{AppVisit, Span};
 
-use super::{Finding, Inquiry, SUSPECTS_MAX, answers_like};
+use super::{Event, Finding, Inquiry, SUSPECTS_MAX, reads_like};
 use crate::campaign::verdict::is_same_failure;
 use crate::run::{Outcome, Variation};
 use crate::story::{Story, answer_in_words};
@@ -21,9 +21,9 @@ impl Inquiry<'_> {
 
         let mut finding = Finding::default();
         if self.failed.expanded.app_visit.is_empty() && !has_other_explanation {
-            finding.say(
+            finding.conclusions.push(
                 "It fails without any visit. Either it is wrong for an empty store, or state outlives a run, \
-                 such as in a file or another database",
+                 such as in a file or another database".into(),
             );
             return finding;
         }
@@ -37,19 +37,23 @@ impl Inquiry<'_> {
                     return findings.remove(0);
                 }
                 if !has_other_explanation {
-                    finding.say(format!("The run passes if {order}"));
+                    finding.conclusions.push(format!("The run passes if {order}"));
                 }
             }
             Some(serial) if is_same_failure(self.failed, serial, self.definition) => {
-                finding.say(format!("It also fails if {order}"));
+                finding.conclusions.push(format!("It also fails if {order}"));
             }
             _ => {}
         }
 
         if !has_other_explanation {
-            finding.say("Cartwheel cannot tell which read or write caused the failure");
+            finding
+                .conclusions
+                .push("Cartwheel cannot tell which read or write caused the failure".into());
             if serial.is_none() {
-                finding.say("It may have run out of time, so replay the saved case on a quiet machine");
+                finding
+                    .conclusions
+                    .push("It may have run out of time, so replay the saved case on a quiet machine".into());
             }
         }
         finding
@@ -67,7 +71,7 @@ impl Inquiry<'_> {
         scenario.app_visit = self.visits_in_printed_order();
         for visit in &mut scenario.app_visit {
             visit.client = 1;
-            visit.pause = None;
+            visit.clear_faults();
         }
         let clients = u64::from(original.workload.clients);
         scenario.duration = Span::from_ns(original.duration.ns() * clients + SERIAL_MARGIN_NS);
@@ -106,25 +110,26 @@ impl Inquiry<'_> {
         let answer = read.answer()?;
         // If this is the visit's second read of the key, compare it with the second one in the serial run.
         let position = self.earlier_answers(index).len();
-        let other = *answers_like(read, &serial.story.accesses).get(position)?;
+        let (_, other) = *reads_like(read, &serial.story.accesses).get(position)?;
         if !self.passes_with(index, other.siblings.clone()) {
             return None;
         }
 
-        let mut sentences = vec![read.in_words()];
-        sentences.extend(self.origin_of(index, answer));
-        sentences.push(format!(
+        let remark = format!(
             "If the visits run sequentially without faults, that read returns {}. With this response, \
              the run passes",
             answer_in_words(other)
-        ));
-        Some(Finding::new(&read.key, sentences).blaming(read))
+        );
+        let mut finding = Finding::new(&read.key, self.origin_of(index, answer));
+        finding.events.push(Event::from(read).remark(remark).blamed());
+        Some(finding)
     }
 
-    /// Describes the writes that best explain why the read at `index` returned `answer`.
-    fn origin_of(&self, index: usize, answer: &Answer) -> Option<String> {
-        if let Some(siblings) = self.describe_concurrent_writes(answer, None) {
-            return Some(siblings);
+    /// Tells of the writes that best explain why the read at `index` returned `answer`.
+    fn origin_of(&self, index: usize, answer: &Answer) -> Vec<Event> {
+        let siblings = self.concurrent_writes(answer, None);
+        if !siblings.is_empty() {
+            return siblings;
         }
 
         let key = &self.accesses[index].key;
@@ -132,17 +137,17 @@ impl Inquiry<'_> {
         for later in writes().take(SUSPECTS_MAX) {
             let earlier = writes().find(|other| other.index < later.index && other.is_concurrent_with(later));
             if let Some(earlier) = earlier {
-                return Some(self.concurrency_in_words(earlier, later));
+                return self.concurrency(earlier, later).into();
             }
         }
 
-        let failed = writes().find(|write| write.acknowledgement().is_none() && write.has_taken_effect());
-        if let Some(failed) = failed {
-            let wrote = failed.first.in_words();
-            return Some(format!("{wrote}, and got an error. But the write took effect"));
+        if let Some(failed) = writes().find(|write| write.has_failed() && write.has_taken_effect()) {
+            return vec![Event::from(failed).remark("But the write took effect")];
         }
-
-        let wrote = writes().find(|write| write.is_among(answer))?.first.in_words();
-        Some(format!("That value is there because {wrote}"))
+        Vec::from_iter(
+            writes()
+                .find(|write| write.is_among(answer))
+                .map(|write| Event::from(write).blamed()),
+        )
     }
 }

@@ -11,7 +11,7 @@ use cartwheel_sim::words::counted;
 
 use super::reads::{as_siblings, made_up_dot};
 use super::writes::Write;
-use super::{Finding, Inquiry, Kind, SUSPECTS_MAX};
+use super::{Event, Finding, Inquiry, Kind, SUSPECTS_MAX};
 use crate::story::answer_in_words;
 
 const SHOWN_MAX: usize = 6;
@@ -70,49 +70,37 @@ impl Inquiry<'_> {
                 })?,
         };
 
-        let mut finding = Finding {
-            kind: Kind::Effect,
-            ..Finding::new(&read.key, [read.in_words()])
-        };
-        finding.sentences.extend(self.composition(included));
-        if let Some(write) = toggled
-            && !is_included(write)
-        {
-            finding.say(format!("It lacks this change: {}", self.update_in_words(write)));
+        let changes = counted(included.len(), "change");
+        let remark =
+            format!("That value is made up of {changes}. If the read returns {wanted}, the run passes");
+        let mut finding = Finding::new(&read.key, self.composition(included));
+        finding.kind = Kind::Effect;
+        finding.events.push(Event::from(read).remark(remark));
+        if let Some(write) = toggled {
+            let lack = (!is_included(write)).then(|| format!("The read of {} lacks this change", read.who));
+            finding
+                .events
+                .push(lack.into_iter().fold(self.update(write), Event::remark).blamed());
         }
-        finding.say(format!("If the read returns {wanted}, the run passes"));
-        finding.blamed.extend(toggled.map(|write| write.first.into()));
         Some(finding)
     }
 
-    /// Lists the updates that make up a value. If there are too many, it prefers those that got an error.
-    fn composition(&self, mut updates: Vec<&Write<'_>>) -> Option<String> {
-        let count = updates.len();
-        if count == 0 {
-            return None;
-        }
-        if count > SHOWN_MAX {
-            updates.sort_by_key(|write| write.acknowledgement().is_none());
-            updates.drain(..count - SHOWN_MAX);
-        }
-
-        let parts = Vec::from_iter(updates.iter().map(|write| self.update_in_words(write))).join("; ");
-        let such_as = if count > SHOWN_MAX { ", such as" } else { "" };
-        let changes = counted(count, "change");
-        Some(format!("That value is made up of {changes}{such_as}: {parts}"))
+    /// Tells of the updates that make up a value. If there are too many, it prefers those that got an error.
+    fn composition(&self, mut updates: Vec<&Write<'_>>) -> Vec<Event> {
+        updates.sort_by_key(|write| write.acknowledgement().is_none());
+        updates
+            .into_iter()
+            .rev()
+            .take(SHOWN_MAX)
+            .map(|write| self.update(write))
+            .collect()
     }
 
-    fn update_in_words(&self, write: &Write<'_>) -> String {
-        let read = self.earlier_answers(write.index).pop();
-        let after = read
-            .map(|answer| format!(", after reading {}", answer_in_words(answer)))
-            .unwrap_or_default();
-        let result = if write.acknowledgement().is_some() {
-            ""
-        } else {
-            ", and got an error"
-        };
-        format!("{}{after}{result}", write.first.in_words())
+    fn update(&self, write: &Write<'_>) -> Event {
+        match self.earlier_answers(write.index).pop() {
+            Some(answer) => Event::from(write).tail(format!("after reading {}", answer_in_words(answer))),
+            None => write.into(),
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use cartwheel_core::{ClientError, UnmetCondition};
 
 use super::writes::Write;
-use super::{Finding, Inquiry, SUSPECTS_MAX};
+use super::{Event, Finding, Inquiry, SUSPECTS_MAX};
 use crate::gateway::{Change, Changes, Position};
 use crate::run::Variation;
 use crate::story::Access;
@@ -47,57 +47,109 @@ impl<'a> Inquiry<'a> {
         };
 
         let Experiment {
+            position,
             condition,
             mut finding,
             ..
         } = experiments.swap_remove(index);
-        finding.say(format!("If {condition}{others}, the run passes"));
+        finding.remark_on(position, format!("If {condition}{others}, the run passes"));
         Some(finding)
+    }
+
+    /// Makes each of the failed requests succeed. An outage that has failed one also fails the next, so the rest
+    /// of its visit is made to succeed too if that is not enough.
+    fn try_successes(&self, experiments: impl Fn() -> Vec<Experiment>) -> Option<Finding> {
+        self.try_each(experiments()).or_else(|| {
+            let with_rest = |experiment| Experiment {
+                change: Change::SucceedFromHere,
+                condition: "that request succeeds, and so do the later ones of its visit",
+                ..experiment
+            };
+            self.try_each(experiments().into_iter().map(with_rest).collect())
+        })
     }
 
     /// Tests whether the failure depends on a read or a listing that has ended with an error.
     pub(super) fn failed_read(&self) -> Option<Finding> {
         let story = &self.failed.story;
-        let lesson = "An error does not mean that there is no data";
+        let success = |position, condition, finding| Experiment {
+            position,
+            change: Change::Succeed,
+            condition,
+            finding,
+        };
 
-        let mut experiments = Vec::new();
-        for (index, read) in self.accesses.iter().enumerate() {
-            if !read.is_read() || read.answer().is_some() {
-                continue;
-            }
-            if !story.given_up.contains(&read.position) && !self.is_abandoned(index) {
-                continue;
+        self.try_successes(|| {
+            let mut experiments = Vec::new();
+            for (index, read) in self.accesses.iter().enumerate() {
+                let has_failed = read.is_read() && read.answer().is_none();
+                if has_failed && (story.given_up.contains(&read.position) || self.is_abandoned(index)) {
+                    let finding = Finding::new(
+                        &read.key,
+                        self.around_failed_read(read.into(), &read.who, read.at_ns),
+                    );
+                    experiments.push(success(read.position, "that read succeeds", finding));
+                }
             }
 
-            let failed = format!("{}, and got an error: {}", read.in_words(), read.error_in_words());
-            let mut finding = Finding::new(&read.key, [failed]).blaming(read);
-            if let Some(next) = self.later_accesses(index).find(|next| !next.is_read()) {
-                finding.say(format!("Then {}. {lesson}", next.in_words()));
+            for listed in story.unanswered_listings.values() {
+                if story.given_up.contains(&listed.position) {
+                    let events =
+                        self.around_failed_read(Event::failed_listing(listed), &listed.who, listed.at_ns);
+                    experiments.push(success(
+                        listed.position,
+                        "that query succeeds",
+                        Finding::of(events),
+                    ));
+                }
             }
-            experiments.push(Experiment {
-                position: read.position,
-                change: Change::Succeed,
-                condition: "that read succeeds",
-                finding,
-            });
+            experiments
+        })
+    }
+
+    fn around_failed_read(&self, mut read: Event, who: &str, at_ns: u64) -> Vec<Event> {
+        let next = self.writes_after(who, at_ns).next();
+        if next.is_some() {
+            read = read.remark("An error does not mean that there is no data");
+        }
+        let mut events = self.around_failure(read, who, at_ns);
+        events.extend(next.map(Event::from));
+        events
+    }
+
+    /// Tells of a failed request of the visit `who`, and of what the visit had done before and did afterwards.
+    fn around_failure(&self, mut failed: Event, who: &str, at_ns: u64) -> Vec<Event> {
+        let earlier = self.latest_write_before(who, at_ns);
+        let later = self
+            .writes_after(who, at_ns)
+            .find(|write| write.has_taken_effect());
+        if earlier.is_some() && later.is_none() {
+            failed = failed.remark("That left its update half done");
+        }
+        if self.failed.story.completed.contains(who) {
+            failed = failed.remark(swallowed(who));
         }
 
-        for listed in story.unanswered_listings.values() {
-            if story.given_up.contains(&listed.position) {
-                let mut finding = Finding::default().blaming(listed);
-                finding.say(format!(
-                    "{}, and got an error. {lesson}",
-                    listed.request_in_words()
-                ));
-                experiments.push(Experiment {
-                    position: listed.position,
-                    change: Change::Succeed,
-                    condition: "that query succeeds",
-                    finding,
-                });
-            }
-        }
-        self.try_each(experiments)
+        let mut events = vec![failed.blamed()];
+        events.extend(
+            earlier
+                .into_iter()
+                .chain(later)
+                .map(|write| Event::from(write).blamed()),
+        );
+        events
+    }
+
+    /// Returns the last write that the visit `who` has begun before `at_ns`, and that has taken effect.
+    pub(super) fn latest_write_before(&self, who: &str, at_ns: u64) -> Option<&Write<'a>> {
+        let mut own = self.writes.iter().filter(|write| write.first.who == who);
+        own.rfind(|write| write.first.at_ns < at_ns && write.has_taken_effect())
+    }
+
+    fn writes_after(&self, who: &str, at_ns: u64) -> impl Iterator<Item = &Write<'a>> {
+        self.writes
+            .iter()
+            .filter(move |write| write.first.who == who && write.first.at_ns > at_ns)
     }
 
     /// Returns the accesses that follow the one at `index` in its visit.
@@ -117,28 +169,44 @@ impl<'a> Inquiry<'a> {
         read.result.is_none() && read.ended_ns != u64::MAX && !is_retried
     }
 
-    /// Tests whether the failure depends on a write that has ended with an error.
-    pub(super) fn failed_write(&self) -> Option<Finding> {
-        let mut experiments = Vec::new();
-        for write in &self.writes {
-            let has_ended = write.last.ended_ns != u64::MAX;
-            if write.acknowledgement().is_some() || write.has_unmet_condition() || !has_ended {
-                continue;
-            }
+    /// Returns whether `write` has had no effect, although its visit has had some, or has ended without an error.
+    pub(super) fn is_missing(&self, write: &Write<'a>) -> bool {
+        let who = &write.first.who;
+        let has_effect = self
+            .writes
+            .iter()
+            .any(|other| other.first.who == *who && other.has_taken_effect());
+        !write.has_taken_effect()
+            && !self.is_redone(write)
+            && (has_effect || self.failed.story.completed.contains(who))
+    }
 
-            let failed = format!(
-                "{}, and got an error: {}",
-                write.first.in_words(),
-                write.last.error_in_words()
-            );
-            experiments.push(Experiment {
-                position: write.first.position,
+    /// Tests whether the failure depends on a write that has ended with an error, and satisfies `is_wanted`.
+    pub(super) fn failed_write(&self, is_wanted: impl Fn(&Write<'a>) -> bool) -> Option<Finding> {
+        let is_suspect =
+            |write: &&Write<'a>| write.has_failed() && !write.has_unmet_condition() && is_wanted(write);
+        let success = |write: &Write<'a>| {
+            let Access {
+                who, at_ns, position, ..
+            } = write.first;
+            let mut finding = Finding::new(write.key(), self.around_failure(write.into(), who, *at_ns));
+            let is_parallel = |other: &&Write<'a>| {
+                other.first.who == *who && other.first.at_ns == *at_ns && other.acknowledgement().is_some()
+            };
+            let parallel = self.writes.iter().find(is_parallel);
+            finding.events.extend(parallel.map(|other| {
+                Event::from(other)
+                    .remark("It did not wait for the result of the other write")
+                    .blamed()
+            }));
+            Experiment {
+                position: *position,
                 change: Change::Succeed,
                 condition: "that write succeeds",
-                finding: Finding::new(write.key(), [failed]).blaming(write.first),
-            });
-        }
-        self.try_each(experiments)
+                finding,
+            }
+        };
+        self.try_successes(|| self.writes.iter().filter(is_suspect).map(success).collect())
     }
 
     /// Tests whether the failure depends on one of `writes` that took effect despite returning an error.
@@ -149,23 +217,23 @@ impl<'a> Inquiry<'a> {
                 continue;
             }
 
-            let wrote = write.first.in_words();
-            let mut finding = Finding::new(write.key(), []).blaming(write.first);
-            finding.say(format!(
-                "{wrote}, and got an error. But the write took effect, which can happen"
-            ));
+            let failed = Event::from(*write).remark("But the write took effect, which can happen");
+            let mut finding = Finding::new(write.key(), [failed.blamed()]);
             let mut retries = self.writes.iter().filter(|later| later.is_retry_of(write));
             if let Some(retry) = retries.find(|retry| retry.has_taken_effect()) {
-                let again = retry.first.in_words();
                 let novelty = if retry.key() == write.key() {
                     "request id"
                 } else {
                     "request id and a new key"
                 };
-                finding.say(format!(
-                    "Then {again}. That retry had a new {novelty}, so it took effect too"
-                ));
-                finding = finding.blaming(retry.first);
+                let remark = format!("That retry had a new {novelty}, so it took effect too");
+                finding.events.push(Event::from(retry).remark(remark).blamed());
+            } else {
+                let mut later = self.writes_after(&write.first.who, write.first.at_ns);
+                let reaction = later.find(|later| later.has_taken_effect());
+                finding
+                    .events
+                    .extend(reaction.map(|later| Event::from(later).tail("after that error").blamed()));
             }
 
             experiments.push(Experiment {
@@ -193,13 +261,9 @@ impl<'a> Inquiry<'a> {
                 continue;
             };
 
-            let who = &write.first.who;
-            let mut finding =
-                Finding::new(write.key(), [self.concurrency_in_words(other, write)]).blaming(write.first);
-            finding.say(format!(
-                "The condition of {who} still held. A node checks it with a read before the write, so it is not \
-                 a lock"
-            ));
+            let mut finding = Finding::new(write.key(), self.concurrency(other, write));
+            let remark = "Its condition still held. A node checks it with a read before the write, so it is not a lock";
+            finding.events.push(Event::from(*write).remark(remark).blamed());
             experiments.push(Experiment {
                 position: write.first.position,
                 change: failure_of(write, ClientError::Unfit(UnmetCondition::Found)),
@@ -209,6 +273,13 @@ impl<'a> Inquiry<'a> {
         }
         self.try_each(experiments)
     }
+}
+
+/// Says that the error of a request has not ended the visit `who`.
+pub(super) fn swallowed(who: &str) -> String {
+    format!(
+        "The error was caught, and {who} ended without one. If it reported success, it swallowed this failure"
+    )
 }
 
 /// Returns the change that keeps `write` from the cluster, and lets it fail after about its usual time.

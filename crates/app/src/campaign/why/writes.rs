@@ -86,6 +86,11 @@ impl Write<'_> {
         self.last.answer()
     }
 
+    /// Returns whether its last attempt has ended without an acknowledgement.
+    pub fn has_failed(&self) -> bool {
+        self.acknowledgement().is_none() && self.last.ended_ns != u64::MAX
+    }
+
     fn dots(&self) -> impl Iterator<Item = Dot> {
         self.versions
             .iter()

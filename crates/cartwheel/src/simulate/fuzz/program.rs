@@ -23,6 +23,8 @@ pub struct ProgramArgs {
     #[arg(last = true, conflicts_with_all = ["swarm", "keep_going", "flaw", "digests", "triage", "details", "WhyArgs"])]
     pub command: Vec<OsString>,
     /// Probability that a visit is cut off before each request but its first, as if it had crashed.
+    ///
+    /// The default scenarios also crash visits between two writes, unless this is 0.
     #[arg(long, requires = "command", default_value = "0.05", value_name = "P", value_parser = probability)]
     crashes: f64,
     /// Real time that a visit may take between two requests; the program gets six times as long to start.
@@ -31,6 +33,12 @@ pub struct ProgramArgs {
     /// Do not fail if a visit sends a request that nodes reject.
     #[arg(long, requires = "command")]
     allow_invalid_requests: bool,
+    /// Do not fail if this visit never sends a request; can be repeated.
+    #[arg(long, requires = "command", value_name = "VISIT")]
+    allow_no_requests: Vec<String>,
+    /// Make every run long: it begins with this many visits. By default, one run in 19 begins with 450.
+    #[arg(long, requires = "command", value_name = "N")]
+    visits_per_run: Option<u32>,
     /// Start the program anew for each run, if it cannot forget its state on `reset`.
     #[arg(long, requires = "command")]
     isolate: bool,
@@ -65,6 +73,7 @@ pub fn run(args: &Args) -> CommandResult {
         processes: args.threads.map_or(1, usize::from),
         crashes: program.crashes,
         allows_invalid_requests: program.allow_invalid_requests,
+        allows_no_requests: program.allow_no_requests.clone(),
         patience: program.patience,
         isolates_runs: program.isolate,
         shows_output: program.show_output,
@@ -141,6 +150,7 @@ fn settings(args: &Args) -> Result<Settings> {
         has_default_seeds: !matches!(args.seeds, Some(super::Seeds::Range(_))),
         seconds: args.budget.map(|budget| budget.as_secs_f64()),
         shard: args.shard.map(|shard| (shard.shard, shard.of)),
+        visits_per_run: args.program.visits_per_run,
         owner: Owner {
             test: String::new(),
             application: name.clone(),

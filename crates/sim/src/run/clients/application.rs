@@ -446,8 +446,7 @@ impl<'a> Simulator<'a> {
             name: names[(drawn >> 32) as usize % names.len()].clone(),
             id: host.visits.len() as u64 + 1,
             seed: drawn as u32,
-            pause: None,
-            pause_after: None,
+            ..AppVisit::default()
         }
     }
 

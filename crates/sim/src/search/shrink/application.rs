@@ -43,7 +43,7 @@ fn round(search: &mut Search<'_>) {
     });
     steps::remove_faults(search);
     remove_visits(search);
-    remove_pauses(search);
+    remove_faults_of_visits(search);
     remove_settings(search);
 
     nodes::remove_nodes(search);
@@ -89,15 +89,15 @@ fn remove_visits(search: &mut Search<'_>) {
     });
 }
 
-fn remove_pauses(search: &mut Search<'_>) {
-    for index in 0..search.best.app_visit.len() {
+/// Tries the faults of all visits together, and then those of each.
+fn remove_faults_of_visits(search: &mut Search<'_>) {
+    let len = search.best.app_visit.len();
+    for part in std::iter::once(0..len).chain((0..len).map(|index| index..index + 1)) {
         let mut candidate = search.best.clone();
-        let visit = &mut candidate.app_visit[index];
-        visit.pause_after = None;
-        if visit.pause.is_some() {
-            visit.pause = None;
-            search.try_two_seeds(&candidate);
+        for visit in &mut candidate.app_visit[part] {
+            visit.clear_faults();
         }
+        search.try_two_seeds(&candidate);
     }
 }
 
