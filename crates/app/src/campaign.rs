@@ -5,6 +5,7 @@
 //! is shrunk, saved and reported.
 
 mod budget;
+mod calibration;
 mod causes;
 mod failure;
 mod leftovers;
@@ -40,7 +41,7 @@ pub use self::saved::Owner;
 use self::seeds::{Runner, Seeds};
 pub use self::summary::Summary;
 use self::verdict::Kind;
-use crate::hostile;
+use crate::hostile::{self, Sizes};
 use crate::program::{CHECK, SETUP, Subject, Warning};
 use crate::run::{Outcome, Variation, run};
 use crate::story::Story;
@@ -115,6 +116,8 @@ struct Campaign<'a> {
     hostile: Table,
     /// The duration of the setup without faults. Only measured if the setup is long.
     setup_ns: OnceLock<u64>,
+    /// How many requests the visits send. Generated scenarios aim their faults at those.
+    sizes: OnceLock<Sizes>,
     /// How two runs of a command have differed that should have been the same.
     difference: OnceLock<String>,
     types: Vec<(String, Props)>,
@@ -315,6 +318,7 @@ impl<'a> Campaign<'a> {
             scenario,
             hostile,
             setup_ns: OnceLock::new(),
+            sizes: OnceLock::new(),
             difference: OnceLock::new(),
             types: Vec::new(),
             progress: Progress::new(&settings.test),
@@ -329,6 +333,7 @@ impl<'a> Campaign<'a> {
         hostile::Test {
             names: &self.subject.definition().visits,
             setup_ns: self.setup_ns.get().copied().unwrap_or(0),
+            sizes: self.sizes.get(),
             visits_per_run: self.settings.visits_per_run,
             settings: &self.hostile,
         }
@@ -381,29 +386,6 @@ impl<'a> Campaign<'a> {
             Variation::None,
             observers,
         )
-    }
-
-    /// Runs the first seed. If the setup turns out to be long, generated scenarios allow it more time from
-    /// then on.
-    fn run_first(&self, seed: u64) -> Result<Outcome, Box<Failure>> {
-        let first = self.run_twice(&self.scenario_of(seed), seed)?;
-        if self.scenario.is_some()
-            || !self.subject.definition().has_setup
-            || (!self.is_exact() && Kind::of(&first).is_some())
-            || !hostile::is_long(first.setup_ns)
-        {
-            return Ok(first);
-        }
-
-        // Measure with a fixed seed, so that all shards and replays get the same result.
-        let without_faults = ScenarioFile {
-            fault: Vec::new(),
-            ..self.scenario_of(0)
-        };
-        let calm = self.run(&without_faults, 0, Story::default());
-        self.setup_ns.get_or_init(|| calm.setup_ns.unwrap_or(0));
-
-        self.run_twice(&self.scenario_of(seed), seed)
     }
 
     /// Runs the seeds of `plan`, and reports the lowest one that fails.

@@ -14,6 +14,8 @@ use cartwheel_sim::streams::Draws;
 use toml::{Table, Value, toml};
 
 use self::shape::{Shape, favourites};
+use self::visit_faults::VisitFaults;
+pub use self::visit_faults::{Size, Sizes};
 
 /// The name under which a test can select these scenarios, as it would a built-in one.
 pub const NAME: &str = "hostile";
@@ -48,6 +50,8 @@ pub struct Test<'a> {
     pub names: &'a [String],
     /// The approximate duration of its setup.
     pub setup_ns: u64,
+    /// `None` until they have been measured.
+    pub sizes: Option<&'a Sizes>,
     /// If set, every run is long, and begins with this many visits.
     pub visits_per_run: Option<u32>,
     /// Changes to the generated scenarios.
@@ -112,6 +116,7 @@ pub fn scenario(seed: u64, test: Test<'_>) -> Result<ScenarioFile, String> {
     let Test {
         names,
         setup_ns,
+        sizes,
         visits_per_run,
         settings,
     } = test;
@@ -136,10 +141,17 @@ pub fn scenario(seed: u64, test: Test<'_>) -> Result<ScenarioFile, String> {
     let twice_setup_us = setup_ns / (1_000 / 2);
     let start = twice_setup_us.next_multiple_of(SECOND).max(CALM_US_MIN);
     let shape = Shape::of(seed, visits_per_run);
-    let duration = generator.schedule(shape, start);
+    let mut duration = generator.schedule(shape, start);
 
     let mut visits = generator.named_visits();
-    visit_faults::draw(&mut Draws::from(seed), shape, &mut visits);
+    let mut faults = VisitFaults {
+        draws: Draws::from(seed),
+        sizes,
+    };
+    faults.draw(shape, &mut visits);
+    if shape.ends_with_faulty_visits() {
+        duration = faults.append_last_visits(names, duration, &mut visits);
+    }
 
     let table = with_settings(generator.sections(duration), settings);
     ScenarioFile::parse_for_application(NAME, &table.to_string())
@@ -200,7 +212,7 @@ impl Generator<'_> {
             }
             Shape::Short => {
                 self.burst(start + SECOND);
-                start + 2 * SECOND
+                start
             }
             Shape::Long { visits, turn } => {
                 let end = self.growth(start, visits, turn);
@@ -386,6 +398,7 @@ mod tests {
         Test {
             names,
             setup_ns: 0,
+            sizes: None,
             visits_per_run: None,
             settings,
         }

@@ -20,6 +20,7 @@ use cartwheel_sim::{Observers, Report, ScenarioFile};
 
 use crate::clocks::Clock;
 use crate::gateway::{Change, Changes, Gateway, InvalidRequest, Pause, Position, Traffic};
+use crate::hostile::Size;
 use crate::met::Met;
 use crate::program::{
     Action, CHECK, Definition, Ending, Event, Mistake, Program, Route, SETUP, Start, Subject, Task,
@@ -97,6 +98,8 @@ pub struct Tally {
     pub errors: u64,
     pub crashes: u64,
     pub traffic: Traffic,
+    /// The size of each visit whose requests were all answered.
+    pub sizes: Vec<Size>,
     pub first_error: Option<String>,
     /// Requests that failed after all retries, whether or not the visit handled the error.
     pub met: BTreeMap<Met, u64>,
@@ -533,7 +536,14 @@ impl Run<'_> {
         if let Some(traffic) = self.gateway.traffic.remove(&client)
             && let Some(task) = self.latest_tasks.get(&client)
         {
-            self.tallies.entry(task.name.clone()).or_default().traffic += traffic;
+            let tally = self.tallies.entry(task.name.clone()).or_default();
+            tally.traffic += traffic;
+            if traffic.requests > 0 && traffic.answers == traffic.requests {
+                tally.sizes.push(Size {
+                    requests: traffic.requests,
+                    writes: traffic.writes,
+                });
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! Finds out what a failure depends on, by repeating its run with changes.
 
 use cartwheel_sim::cause::{Cause, Effort, Suspects};
+use cartwheel_sim::scenario::AppVisit;
 use cartwheel_sim::{Observers, ScenarioFile};
 
 use super::repeats::{RERUNS, Recurrence};
@@ -85,6 +86,13 @@ impl Campaign<'_> {
     }
 
     fn test_suspects(&self, outcome: &Outcome, cause: &mut Cause) {
+        // The suspects are the cluster's faults. To say that there are none would deny those of the visits.
+        if outcome.expanded.fault.is_empty()
+            && outcome.expanded.app_visit.iter().any(AppVisit::may_be_cut_off)
+        {
+            return;
+        }
+
         // Removing faults is shrinking too, and the runs of a command can be slow.
         let budget = if self.subject.definition().is_command {
             self.budget(self.settings.shrink_seconds.min(SECONDS_MAX))

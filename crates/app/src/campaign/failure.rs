@@ -242,20 +242,15 @@ impl Campaign<'_> {
         })
     }
 
-    /// Says what to change after a crash, or after an exception or a panic that may be no bug.
+    /// Says what to change if a visit has ended with an exception or a panic that may be no bug.
     fn advice(&self, outcome: &Outcome) -> Option<String> {
         let Blame {
             who,
             mistake,
             follows_error,
         } = outcome.mistake.as_ref()?;
-        if !matches!(Kind::of(outcome), Some(Kind::Application(_))) {
+        if !mistake.is_unexpected || !matches!(Kind::of(outcome), Some(Kind::Application(_))) {
             return None;
-        }
-        if !mistake.is_unexpected {
-            let advice = "A crash can stop a visit between any two writes. So write in an order that is safe at each \
-                step, or store the intent first. The check must allow for visits that did not finish.";
-            return (!outcome.story.crashes.is_empty()).then(|| advice.into());
         }
 
         Some(if *follows_error {

@@ -121,6 +121,7 @@ impl Summary {
             traffic,
             first_error,
             mut met,
+            sizes: _,
         } = tally;
 
         met.extend([

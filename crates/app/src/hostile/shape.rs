@@ -4,12 +4,12 @@
 /// shapes.
 const CYCLE: [Shape; 7] = [
     Shape::OnlyOutages,
-    Shape::EndsInOutage,
     Shape::Short,
+    Shape::EndsInOutage,
     Shape::Recovers,
-    Shape::EndsInOutage,
     Shape::Short,
     Shape::EndsInOutage,
+    Shape::Short,
 ];
 const LONG_EVERY: u64 = 19;
 /// The number of long runs among the default 100 seeds.
@@ -32,6 +32,10 @@ pub enum Shape {
 }
 
 impl Shape {
+    pub fn ends_with_faulty_visits(self) -> bool {
+        !matches!(self, Self::OnlyOutages | Self::EndsInOutage)
+    }
+
     pub fn of(seed: u64, visits_per_run: Option<u32>) -> Self {
         match visits_per_run {
             Some(visits) => Self::Long { visits, turn: seed },

@@ -59,6 +59,14 @@ pub struct AppVisit {
 }
 
 impl AppVisit {
+    /// Returns whether it lists a crash, or the loss of a request or a response.
+    pub fn may_be_cut_off(&self) -> bool {
+        self.crash_after_writes
+            .or(self.lose_request)
+            .or(self.lose_response)
+            .is_some()
+    }
+
     /// Removes the pause, the crash, and the loss of a request or a response.
     pub fn clear_faults(&mut self) {
         self.pause = None;

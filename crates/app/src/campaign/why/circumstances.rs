@@ -8,6 +8,9 @@ use crate::story::{Clocks, Crash, Story};
 /// How many of the latest pauses, and of the latest clock offsets, are mentioned.
 const CIRCUMSTANCES_MAX: usize = 4;
 
+const ADVICE_ON_CRASHES: &str = "A crash can come between any two writes. So write in an order that is safe at each \
+    step, or store the intent first. A check must allow for visits that did not finish";
+
 impl Inquiry<'_> {
     /// Tests whether the failure depends on crashed visits, and describes one, preferably one that wrote.
     pub(super) fn crashes(&self) -> Option<Finding> {
@@ -22,12 +25,15 @@ impl Inquiry<'_> {
         }
 
         let Crash { who, at_ns, next } = crash;
-        let crashed = format!("{who} crashed at {:.4} s, before", *at_ns as f64 / 1e9);
+        let crashed = format!(
+            "{who} crashed at {:.4} s, before its next request",
+            *at_ns as f64 / 1e9
+        );
         let mut event = match next {
             Some(next) => Event::from(next)
-                .worded(format!("{crashed} it {}", next.action_in_words()))
+                .worded(format!("{crashed}, which {}", next.action_in_words()))
                 .blamed(),
-            None => Event::at(*at_ns, format!("{crashed} its next request")),
+            None => Event::at(*at_ns, crashed),
         };
 
         let mut finding = Finding {
@@ -36,6 +42,7 @@ impl Inquiry<'_> {
         };
         if let Some(write) = last_write(crash) {
             finding = Finding::new(write.key(), [Event::from(write).blamed()]);
+            finding.conclusions.push(ADVICE_ON_CRASHES.into());
             event = event.remark("That left its update half done");
         }
         if next.is_some() && self.failed.story.completed.contains(who) {

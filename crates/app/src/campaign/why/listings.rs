@@ -8,7 +8,7 @@ use cartwheel_core::version::{Siblings, Value};
 
 use super::reads::as_siblings;
 use super::writes::Write;
-use super::{Event, Finding, Inquiry, SUSPECTS_MAX};
+use super::{Event, Finding, Inquiry, Kind, SUSPECTS_MAX};
 use crate::gateway::entries_of;
 use crate::run::Variation;
 use crate::story::{Listed, entries_beside, term_in_words};
@@ -68,6 +68,11 @@ impl Inquiry<'_> {
         let write = blamed?;
         let proof = self.proof(index, entries)?;
         let mut finding = Finding::new(write.key(), self.why_unlisted(listed, write));
+        let is_deleted =
+            |later: &Write<'_>| later.replaces(write) && later.first.value() == Some(&Value::Tombstone);
+        if self.writes_of(write.key()).any(is_deleted) {
+            finding.kind = Kind::Ordinary;
+        }
         finding.events.extend([
             Event::from(*write).blamed(),
             Event::from(listed).remark(proof).blamed(),

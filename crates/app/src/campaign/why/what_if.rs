@@ -217,7 +217,11 @@ impl<'a> Inquiry<'a> {
                 continue;
             }
 
-            let failed = Event::from(*write).remark("But the write took effect, which can happen");
+            let who = &write.first.who;
+            let mut failed = Event::from(*write).remark("But the write took effect, which can happen");
+            if self.writes_after(who, write.first.at_ns).next().is_none() {
+                failed = failed.remark(format!("It was the last write of {who}"));
+            }
             let mut finding = Finding::new(write.key(), [failed.blamed()]);
             let mut retries = self.writes.iter().filter(|later| later.is_retry_of(write));
             if let Some(retry) = retries.find(|retry| retry.has_taken_effect()) {
@@ -229,7 +233,7 @@ impl<'a> Inquiry<'a> {
                 let remark = format!("That retry had a new {novelty}, so it took effect too");
                 finding.events.push(Event::from(retry).remark(remark).blamed());
             } else {
-                let mut later = self.writes_after(&write.first.who, write.first.at_ns);
+                let mut later = self.writes_after(who, write.first.at_ns);
                 let reaction = later.find(|later| later.has_taken_effect());
                 finding
                     .events

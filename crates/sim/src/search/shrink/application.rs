@@ -36,6 +36,7 @@ pub fn shrink(
 
 /// Tries all steps once.
 fn round(search: &mut Search<'_>) {
+    start_late(search);
     end_early(search);
     search.try_two_seeds(&ScenarioFile {
         fault: Vec::new(),
@@ -52,6 +53,23 @@ fn round(search: &mut Search<'_>) {
     steps::simplify_faults(search);
     steps::round_times(search);
     renumber(search);
+}
+
+/// Tries only the last few visits. If healthy visits overwrite the damage, no prefix of the run fails.
+fn start_late(search: &mut Search<'_>) {
+    for count in [2, 8] {
+        let Some(first @ 1..) = search.best.app_visit.len().checked_sub(count) else {
+            return;
+        };
+
+        let mut candidate = search.best.clone();
+        candidate.app_visit.drain(..first);
+        let start = candidate.app_visit[0].at;
+        candidate.fault.retain(|fault| fault.at() >= start);
+        if search.try_two_seeds(&candidate) {
+            return;
+        }
+    }
 }
 
 /// Tries longer and longer prefixes of the run. An application can be slow, so short runs come first.
