@@ -113,3 +113,15 @@ def test_no_process_outlives_a_killed_test():
         assert not is_gone(pid)
         process.kill()
     wait_until(lambda: is_gone(pid))
+
+
+def test_a_program_cannot_run_without_its_assertions():
+    arguments = command("correct")
+    arguments.insert(-2, "-O")
+    result = subprocess.run(arguments, capture_output=True, text=True, check=False)
+    assert result.returncode == 2 and "skip `assert` statements" in result.stderr
+
+    program = [sys.executable, "-c", "assert False, 'assertions are on'"]
+    environment = {**os.environ, "PYTHONOPTIMIZE": "1"}
+    result = subprocess.run([binary(), "fuzz", "--", *program], env=environment, capture_output=True, check=False)
+    assert b"AssertionError: assertions are on" in result.stderr

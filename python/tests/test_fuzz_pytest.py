@@ -104,13 +104,15 @@ def test_a_check_that_app_hides_is_reported():
     class Mixed(app_of(write), Checks):
         pass
 
-    with pytest.warns(UserWarning, match="list Checks before App"):
+    with pytest.raises(cartwheel.Failure, match="list Checks before App"):
         cartwheel.fuzz(Mixed, CALM, 1)
 
 
 def test_a_misspelt_check_is_reported():
-    with pytest.warns(UserWarning, match="Small.chek is not used by `fuzz`; did you mean `check`"):
-        summary = cartwheel.fuzz(app_of(write, chek=lambda self, v: None), CALM, 1)
+    with pytest.raises(cartwheel.Failure, match="Small.chek is not used by `fuzz`; did you mean `check`"):
+        cartwheel.fuzz(app_of(write, chek=lambda self, v: None), CALM, 1)
+    with pytest.warns(UserWarning, match="did you mean `setup`"):
+        summary = cartwheel.fuzz(app_of(write, set_up=lambda self, v: None), CALM, 1)
     assert "UNCHECKED" in summary.text
 
     checked = cartwheel.fuzz(app_of(write, check=lambda self, v: None), seeds=3)

@@ -1,7 +1,31 @@
 //! Simulates a program in any language, for `cartwheel fuzz -- COMMAND`.
 //!
 //! The program gets its visits as lines on a control connection, and sends its requests to loopback ports.
-//! `docs/design/applications.md` explains how its real time meets simulated time.
+//! Neither its output nor a wrapper such as `go run` can disturb a socket. Its scheduler, clock and random numbers
+//! are real.
+//!
+//! # When simulated time moves on
+//!
+//! A program starts in *lockstep*. After a visit has been started or has got a response, time stands still until
+//! that visit sends its next request, sleeps or ends. The run then does not depend on the machine's speed, and the
+//! sender of each request is known even if all visits share one client.
+//!
+//! Suppose that a visit reads two keys in parallel. The second request arrives when nobody has the turn, and the
+//! first response causes no reaction. A visit that waits for another's lock does not react either. From the first
+//! such event, the program is *out of step*, and time moves on whenever it is idle. Moving on too early only delays
+//! a request, which can happen to any client. Such a program gets a new process for each run, so that a late
+//! request cannot reach the next cluster. Silence takes the whole `--patience` to count as waiting, because a
+//! program that is merely slow must keep its exact replay.
+//!
+//! # Failures that may not recur
+//!
+//! Every run records its story, so a report never depends on repeating it. If runs differ, a shrunk candidate must
+//! fail twice, and the result runs ten more times, each in a new process. A cause is tested only if all ten fail.
+//!
+//! # The ports
+//!
+//! They share the node's code for routing, responses, streams and header names. `python/tests/test_ports.py` sends
+//! the same requests to a port and to a real node, and compares the bytes.
 
 mod assertions;
 mod child;

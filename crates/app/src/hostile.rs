@@ -432,7 +432,7 @@ mod tests {
         }
 
         let visits: usize = scenarios.iter().map(|drawn| drawn.app_visit.len()).sum();
-        assert!(visits < 6_600, "{visits}");
+        assert!(visits < 7_300, "{visits}");
     }
 
     #[test]

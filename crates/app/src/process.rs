@@ -1,5 +1,5 @@
 //! Simulates an application that runs in another process, exchanging JSON lines in lockstep. The Python
-//! package implements the other side.
+//! package implements the other side, and so needs no extension module.
 //!
 //! The application sends a `Greeting`. It then receives one line at a time and answers each with a list of
 //! `Step`s, until a line carries the result of the campaign. Bytes are encoded as Latin-1 text.

@@ -5,6 +5,8 @@
 mod causes;
 #[path = "campaigns/escapes.rs"]
 mod escapes;
+#[path = "campaigns/half_done.rs"]
+mod half_done;
 #[path = "campaigns/hooks.rs"]
 mod hooks;
 #[path = "campaigns/judges.rs"]

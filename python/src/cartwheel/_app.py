@@ -170,7 +170,8 @@ def misspellings(app: type[App]) -> Iterator[tuple[bool, str]]:
     The first item of a pair is whether the member could be the check.
     """
     own = {name: member for base in app.__mro__[: app.__mro__.index(App)] for name, member in vars(base).items()}
-    used = {name for member in own.values() if inspect.isfunction(member) for name in member.__code__.co_names}
+    used = set(vars(App))
+    used |= {name for member in own.values() if inspect.isfunction(member) for name in member.__code__.co_names}
     unused = [name for name, member in own.items() if name not in used and name[0] != "_" and not _is_visit(member)]
 
     for hook in vars(App):

@@ -190,7 +190,9 @@ def _require_checks(app: type[App]) -> None:
     """Fails a test whose assertions would not run."""
     __tracebackhide__ = True
     if sys.flags.optimize:
-        raise Failure("The test would check nothing: `assert` statements are off. Run it without -O and PYTHONOPTIMIZE.")
+        raise Failure(
+            "The test would check nothing: `assert` statements are off. Run it without -O and PYTHONOPTIMIZE."
+        )
     for is_check, text in misspellings(app):
         if is_check:
             raise Failure(f"The test would not run its check: {text}")

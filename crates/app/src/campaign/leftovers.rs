@@ -1,4 +1,8 @@
 //! Finds out whether a failure comes from state that earlier runs have left in the process.
+//!
+//! Two runs of one seed in the same process cannot show that, so a saved case also runs in a process without any
+//! earlier run. Python forks one before the first run, because a class that is local to a test cannot be imported.
+//! Rust starts the test again, and ends it at its first campaign.
 
 use std::cell::Cell;
 use std::path::Path;

@@ -1,4 +1,7 @@
 //! Changes to single requests, with which an experiment asks what a failure depends on.
+//!
+//! A request that is made to succeed gets its response at once. Making the client wait instead would not work,
+//! because the application's own timeouts would fire.
 
 use std::collections::BTreeMap;
 

@@ -9,7 +9,7 @@ const CYCLE: [Shape; 7] = [
     Shape::Recovers,
     Shape::Short,
     Shape::EndsInOutage,
-    Shape::Short,
+    Shape::Recovers,
 ];
 const LONG_EVERY: u64 = 19;
 /// The number of long runs among the default 100 seeds.
