@@ -109,7 +109,7 @@ def test_a_check_that_app_hides_is_reported():
 
 
 def test_a_misspelt_check_is_reported():
-    with pytest.raises(cartwheel.Failure, match="Small.chek is not used by `fuzz`; did you mean `check`"):
+    with pytest.raises(cartwheel.Failure, match=r"Small\.chek is not used by `fuzz`; did you mean `check`"):
         cartwheel.fuzz(app_of(write, chek=lambda self, v: None), CALM, 1)
     with pytest.warns(UserWarning, match="did you mean `setup`"):
         summary = cartwheel.fuzz(app_of(write, set_up=lambda self, v: None), CALM, 1)

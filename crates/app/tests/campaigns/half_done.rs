@@ -7,7 +7,7 @@ use cartwheel_client::Error;
 
 use crate::fuzz;
 
-async fn put(v: &Visit, bucket: &str) -> Result<(), Error> {
+async fn put(v: &Visit, bucket: &'static str) -> Result<(), Error> {
     v.client()
         .bucket(bucket)
         .put(v.id().to_string(), "x")
