@@ -157,11 +157,11 @@ class FailedReadAsDone(Mail):
 
 
 MISTAKES = [
-    (PointerFirst, "That left its update half done"),
+    (PointerFirst, "update half done"),
     (SwallowedError, "it swallowed this failure"),
     (UndoAfterTimeout, "But the write took effect"),
     (RetryInsteadOfIntent, "Without crashes, the run passes"),
-    (IntentRemovedEarly, "That left its update half done"),
+    (IntentRemovedEarly, "update half done"),
     (LongestSibling, "The code after that read must merge them"),
     (OnlyHundred, "That dropped the item"),
     (FailedReadAsDone, "it swallowed this failure"),

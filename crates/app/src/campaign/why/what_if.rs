@@ -6,7 +6,7 @@ use super::writes::Write;
 use super::{Event, Finding, Inquiry, SUSPECTS_MAX};
 use crate::gateway::{Change, Changes, Position};
 use crate::run::Variation;
-use crate::story::Access;
+use crate::story::{Access, Story};
 
 /// The longest time that a write waits for a substituted error.
 const ERROR_DELAY_NS_MAX: u64 = 10_000_000_000;
@@ -218,10 +218,7 @@ impl<'a> Inquiry<'a> {
             }
 
             let who = &write.first.who;
-            let mut failed = Event::from(*write).remark("But the write took effect, which can happen");
-            if self.writes_after(who, write.first.at_ns).next().is_none() {
-                failed = failed.remark(format!("It was the last write of {who}"));
-            }
+            let failed = Event::from(*write).remark("But the write took effect, which can happen");
             let mut finding = Finding::new(write.key(), [failed.blamed()]);
             let mut retries = self.writes.iter().filter(|later| later.is_retry_of(write));
             if let Some(retry) = retries.find(|retry| retry.has_taken_effect()) {
@@ -247,7 +244,29 @@ impl<'a> Inquiry<'a> {
                 finding,
             });
         }
-        self.try_each(experiments)
+
+        let mut finding = self.try_each(experiments)?;
+        if let [failed] = &finding.events[..]
+            && let Some(position) = failed.position()
+            && let Some(next) = self.write_after_success(position)
+        {
+            let remark = format!(
+                "The error left an update half done: without it, the visit also {next}, and the run passes"
+            );
+            finding.remark_on(position, remark);
+        }
+        Some(finding)
+    }
+
+    /// Describes the next write of a visit whose failed write at `position` succeeds, if the run then passes.
+    fn write_after_success(&self, position: Position) -> Option<String> {
+        let variation = Variation::Requests(Changes::from([(position, Change::SucceedFromHere)]));
+        let outcome = (self.repeat)(&self.failed.expanded, Story::recording(), variation)?;
+        let changed = outcome.story.access_at(position)?;
+        let is_next =
+            |next: &&Access| next.has_same_sender(changed) && !next.is_read() && next.at_ns > changed.at_ns;
+        let next = outcome.story.accesses.iter().find(is_next)?;
+        self.has_passed(&outcome).then(|| next.action_in_words())
     }
 
     /// Tests whether the failure depends on one of `writes` whose condition held despite a concurrent write.
