@@ -244,10 +244,14 @@ impl Generator<'_> {
 
         let begin = calm + 2 * SECOND;
         self.outage(Span::from_us(begin), Span::from_us(FINAL_OUTAGE_US));
+        // In half of these runs the visits race, and nobody merges their siblings before the check.
+        let race_lead = pick(&mut self.draws, &[false, true]).then(|| self.draws.below(30 * MS));
         for client in 1..=self.clients {
-            let lead_max = pick(&mut self.draws, &[5 * MS, 15 * MS, 15 * MS, 40 * MS]);
-            self.visits
-                .push((begin - self.draws.below(lead_max), client, None));
+            let lead = match race_lead {
+                Some(lead) => lead + self.draws.below(MS),
+                None => self.draws.below(15 * MS),
+            };
+            self.visits.push((begin - lead, client, None));
         }
         begin + FINAL_OUTAGE_US
     }

@@ -227,10 +227,18 @@ def _hash_seed() -> str | None:
     return seed if seed.isdigit() else None
 
 
+def _as_typed(test: str, app: type[App]) -> str:
+    """Returns pytest's ID of a test, whose path is relative to pytest's root, as seen from where pytest has started."""
+    path, separator, name = test.partition("::")
+    source = getattr(sys.modules.get(app.__module__), "__file__", None) or ""
+    file = next((root / path for root in Path(source).parents if (root / path).is_file()), None)
+    return f"{os.path.relpath(file, _start_directory)}{separator}{name}" if file else test
+
+
 def _identity(app: type[App], scenario: str, crashes: float) -> dict[str, Any]:
     """Returns the settings that identify the test, and distinguish its saved failures from all others."""
     test = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" (")[0]
-    command = ["pytest", test] if test else [os.path.basename(sys.executable), *sys.orig_argv[1:]]
+    command = ["pytest", _as_typed(test, app)] if test else [os.path.basename(sys.executable), *sys.orig_argv[1:]]
     environment = ["env", f"PYTHONHASHSEED={seed}"] if (seed := _hash_seed()) else []
     content = Path(scenario).read_text(encoding="utf-8-sig", errors="replace") if os.path.isfile(scenario) else scenario
     script = "" if test else f"{os.path.basename(sys.argv[0])} {app.__module__}"
