@@ -199,10 +199,15 @@ fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
 impl Generator<'_> {
     /// Adds the visits and outages from `start` on, and returns the duration of the run.
     fn schedule(&mut self, shape: Shape, start: u64) -> u64 {
+        if shape == Shape::Short {
+            self.burst_max = self.burst_max.min(4);
+        }
+
         self.burst(start);
         let end = match shape {
             Shape::OnlyOutages | Shape::Recovers => {
-                let outages = self.draws.between(1, 3);
+                let outages_max = if shape == Shape::Recovers { 2 } else { 3 };
+                let outages = self.draws.between(1, outages_max);
                 self.outages_with_bursts(start, outages)
             }
             Shape::EndsInOutage => {
@@ -239,10 +244,7 @@ impl Generator<'_> {
     ///
     /// A second visit of a client would wait for the first, and so could outlast the outage.
     fn final_outage(&mut self, start: u64) -> u64 {
-        let calm = start + SECOND;
-        self.burst(calm);
-
-        let begin = calm + 2 * SECOND;
+        let begin = start + 3 * SECOND;
         self.outage(Span::from_us(begin), Span::from_us(FINAL_OUTAGE_US));
         // In half of these runs the visits race, and nobody merges their siblings before the check.
         let race_lead = pick(&mut self.draws, &[false, true]).then(|| self.draws.below(30 * MS));
@@ -436,7 +438,7 @@ mod tests {
         }
 
         let visits: usize = scenarios.iter().map(|drawn| drawn.app_visit.len()).sum();
-        assert!(visits < 7_300, "{visits}");
+        assert!(visits < 7_000, "{visits}");
     }
 
     #[test]
