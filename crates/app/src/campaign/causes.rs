@@ -57,7 +57,8 @@ impl Campaign<'_> {
     }
 
     fn test_requests(&self, failed: &Outcome, failure: (&str, &str), cause: &mut Cause) -> Focus {
-        let budget = self.budget(SECONDS_MAX);
+        // A failure that needs a long run also needs longer experiments.
+        let budget = self.budget(SECONDS_MAX.max(self.settings.shrink_seconds));
         let run = |scenario: &ScenarioFile, story, variation: &Variation| {
             if !budget.is_left() || self.subject.is_stopped() {
                 return None;

@@ -11,6 +11,9 @@ use crate::story::{Access, Story};
 /// The longest time that a write waits for a substituted error.
 const ERROR_DELAY_NS_MAX: u64 = 10_000_000_000;
 
+/// For more experiments than this, a binary search takes fewer runs than trying each.
+const FEW_EXPERIMENTS: usize = 6;
+
 /// A change to one request, and the finding if it makes the run pass.
 pub(super) struct Experiment {
     pub position: Position,
@@ -29,21 +32,31 @@ impl<'a> Inquiry<'a> {
             self.passes(Variation::Requests(Changes::from_iter(changes)))
         };
 
-        let mut latest = (0..experiments.len()).rev().take(SUSPECTS_MAX);
-        let (index, others) = match latest.find(|index| passes(&experiments[*index..=*index])) {
-            Some(index) => (index, ""),
-            None if experiments.len() > 1 && passes(&experiments) => {
-                // The shortest prefix that suffices needs its last change.
-                let counts = Vec::from_iter(1..experiments.len());
-                let index = counts.partition_point(|count| !passes(&experiments[..*count]));
-                let others = if index == 0 {
+        let alone = || {
+            let mut latest = (0..experiments.len()).rev().take(SUSPECTS_MAX);
+            Some((latest.find(|index| passes(&experiments[*index..=*index]))?, ""))
+        };
+        let together = || {
+            if experiments.len() < 2 || !passes(&experiments) {
+                return None;
+            }
+            // The shortest prefix that suffices needs its last change.
+            let counts = Vec::from_iter(1..experiments.len());
+            let index = counts.partition_point(|count| !passes(&experiments[..*count]));
+            let is_enough = index == 0 || passes(&experiments[index..=index]);
+            Some((
+                index,
+                if is_enough {
                     ""
                 } else {
                     ", and likewise the earlier ones of its kind"
-                };
-                (index, others)
-            }
-            None => return None,
+                },
+            ))
+        };
+        let (index, others) = if experiments.len() <= FEW_EXPERIMENTS {
+            alone().or_else(together)?
+        } else {
+            together().or_else(alone)?
         };
 
         let Experiment {
