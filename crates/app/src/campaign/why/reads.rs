@@ -105,9 +105,9 @@ impl<'a> Inquiry<'a> {
         if !missing.is_empty() && passes_beside(&missing) {
             // A later value may include an earlier one, so the lost value is the latest one that is still
             // needed.
-            while missing.len() > 1 && passes_beside(&missing[1..]) {
-                missing.remove(0);
-            }
+            let firsts = Vec::from_iter(1..missing.len());
+            let unneeded = firsts.partition_point(|first| passes_beside(&missing[*first..]));
+            missing.drain(..unneeded);
             let more = if missing.len() == 1 {
                 ""
             } else {

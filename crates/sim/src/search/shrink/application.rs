@@ -12,6 +12,8 @@ const SMALL: Size = Size {
     ..Size::SMALL
 };
 
+const MANY_VISITS: usize = 64;
+
 /// Returns the smallest scenario that fails in the same way as `failing`, and the number of runs it took to
 /// find.
 ///
@@ -74,19 +76,31 @@ fn start_late(search: &mut Search<'_>) {
 
 /// Tries longer and longer prefixes of the run. An application can be slow, so short runs come first.
 fn end_early(search: &mut Search<'_>) {
+    let mut passing = 0;
     let mut count = 8;
-    while let Some(end) = search.best.app_visit.get(count).map(|visit| visit.at) {
-        let mut candidate = ScenarioFile {
-            duration: end,
-            ..search.best.clone()
-        };
-        candidate.app_visit.truncate(count);
-        candidate.fault.retain(|fault| fault.at() < end);
-        if search.try_two_seeds(&candidate) {
-            return;
-        }
+    while count < search.best.app_visit.len() && !try_prefix(search, count) {
+        passing = count;
         count *= 2;
     }
+
+    // A failure that needs many visits probably needs an amount of data, so look for the visit that reaches it.
+    while passing >= MANY_VISITS && passing + 1 < search.best.app_visit.len() {
+        let middle = passing.midpoint(search.best.app_visit.len());
+        if !try_prefix(search, middle) {
+            passing = middle;
+        }
+    }
+}
+
+fn try_prefix(search: &mut Search<'_>, count: usize) -> bool {
+    let end = search.best.app_visit[count].at;
+    let mut candidate = ScenarioFile {
+        duration: end,
+        ..search.best.clone()
+    };
+    candidate.app_visit.truncate(count);
+    candidate.fault.retain(|fault| fault.at() < end);
+    search.try_two_seeds(&candidate)
 }
 
 fn remove_visits(search: &mut Search<'_>) {
