@@ -5,6 +5,7 @@
 //! is shrunk, saved and reported.
 
 mod budget;
+mod calibration;
 mod causes;
 mod failure;
 mod leftovers;
@@ -12,6 +13,7 @@ mod page;
 mod plan;
 mod progress;
 mod repeats;
+mod replay_command;
 mod saved;
 mod seeds;
 mod shrinking;
@@ -39,7 +41,7 @@ pub use self::saved::Owner;
 use self::seeds::{Runner, Seeds};
 pub use self::summary::Summary;
 use self::verdict::Kind;
-use crate::hostile;
+use crate::hostile::{self, Sizes};
 use crate::program::{CHECK, SETUP, Subject, Warning};
 use crate::run::{Outcome, Variation, run};
 use crate::story::Story;
@@ -64,6 +66,8 @@ pub struct Settings {
     pub seconds: Option<f64>,
     /// The number of this shard, starting at 1, and the number of shards.
     pub shard: Option<(u64, u64)>,
+    /// If set, every generated scenario is long, and begins with this many visits.
+    pub visits_per_run: Option<u32>,
     pub owner: Owner,
     pub threads: usize,
     /// The directory in which shrunk failures are saved.
@@ -77,6 +81,8 @@ pub struct Settings {
     pub test: String,
     /// The command line that reruns the test.
     pub command: Vec<String>,
+    /// The directory in which that command starts, if the test may have left it.
+    pub directory: Option<PathBuf>,
     #[serde(skip)]
     pub flaw: Option<Flaw>,
 }
@@ -110,6 +116,8 @@ struct Campaign<'a> {
     hostile: Table,
     /// The duration of the setup without faults. Only measured if the setup is long.
     setup_ns: OnceLock<u64>,
+    /// How many requests the visits send. Generated scenarios aim their faults at those.
+    sizes: OnceLock<Sizes>,
     /// How two runs of a command have differed that should have been the same.
     difference: OnceLock<String>,
     types: Vec<(String, Props)>,
@@ -155,6 +163,7 @@ fn replay_or_search(subject: &dyn Subject, settings: &Settings) -> Result<Summar
     if let Some(file) = replay
         && seed.is_none()
     {
+        let file = replay_command::locate(settings, file);
         let Some(owner) = settings.owner.other_in(&cartwheel_scenarios::read(&file)?) else {
             return Campaign::new(subject, settings, &file)?.replay(&file);
         };
@@ -227,6 +236,14 @@ fn check_visits(subject: &dyn Subject) -> Result<(), String> {
         return Err("the application has no visit".into());
     }
 
+    let exempt = &subject.definition().allows_no_requests;
+    if let Some(name) = exempt.iter().find(|name| !visits.contains(name)) {
+        let known = visits.join(", ");
+        return Err(format!(
+            "{name:?} is allowed to send no requests, but the only visits are {known}"
+        ));
+    }
+
     for (index, name) in visits.iter().enumerate() {
         if [SETUP, CHECK].contains(&&**name) || visits[..index].contains(name) {
             return Err(format!(
@@ -288,7 +305,12 @@ impl<'a> Campaign<'a> {
                 (Some(scenario), Table::new())
             }
         };
-        hostile::check(&hostile, &subject.definition().visits)?;
+        if scenario.is_some() && path == settings.scenario && settings.visits_per_run.is_some() {
+            return Err(format!(
+                "the number of visits per run applies only to the default scenarios; raise the `duration` of {} instead",
+                path.display()
+            ));
+        }
 
         let mut campaign = Self {
             subject,
@@ -296,24 +318,31 @@ impl<'a> Campaign<'a> {
             scenario,
             hostile,
             setup_ns: OnceLock::new(),
+            sizes: OnceLock::new(),
             difference: OnceLock::new(),
             types: Vec::new(),
             progress: Progress::new(&settings.test),
             events: AtomicU64::new(0),
         };
+        hostile::check(campaign.test())?;
         campaign.types = check(subject, &campaign.scenario_of(0))?;
         Ok(campaign)
+    }
+
+    fn test(&self) -> hostile::Test<'_> {
+        hostile::Test {
+            names: &self.subject.definition().visits,
+            setup_ns: self.setup_ns.get().copied().unwrap_or(0),
+            sizes: self.sizes.get(),
+            visits_per_run: self.settings.visits_per_run,
+            settings: &self.hostile,
+        }
     }
 
     fn scenario_of(&self, seed: u64) -> ScenarioFile {
         let scenario = match &self.scenario {
             Some(scenario) => scenario.clone(),
-            None => {
-                let visits = &self.subject.definition().visits;
-                let setup_ns = self.setup_ns.get().copied().unwrap_or(0);
-                hostile::scenario(seed, visits, setup_ns, &self.hostile)
-                    .expect("the settings have been checked")
-            }
+            None => hostile::scenario(seed, self.test()).expect("the settings have been checked"),
         };
         scenario.with_flaw(self.settings.flaw)
     }
@@ -359,29 +388,6 @@ impl<'a> Campaign<'a> {
         )
     }
 
-    /// Runs the first seed. If the setup turns out to be long, generated scenarios allow it more time from
-    /// then on.
-    fn run_first(&self, seed: u64) -> Result<Outcome, Box<Failure>> {
-        let first = self.run_twice(&self.scenario_of(seed), seed)?;
-        if self.scenario.is_some()
-            || !self.subject.definition().has_setup
-            || (!self.is_exact() && Kind::of(&first).is_some())
-            || !hostile::is_long(first.setup_ns)
-        {
-            return Ok(first);
-        }
-
-        // Measure with a fixed seed, so that all shards and replays get the same result.
-        let without_faults = ScenarioFile {
-            fault: Vec::new(),
-            ..self.scenario_of(0)
-        };
-        let calm = self.run(&without_faults, 0, Story::default());
-        self.setup_ns.get_or_init(|| calm.setup_ns.unwrap_or(0));
-
-        self.run_twice(&self.scenario_of(seed), seed)
-    }
-
     /// Runs the seeds of `plan`, and reports the lowest one that fails.
     fn search(&self, plan: &Plan) -> Result<Summary, Box<Failure>> {
         let mut seeds = plan.own_seeds();
@@ -413,6 +419,7 @@ impl<'a> Campaign<'a> {
         let Some(failed) = queue.lock().failed.take() else {
             let mut summary = std::mem::take(&mut *summary.lock());
             summary.warnings = self.warnings();
+            summary.has_default_scenarios = self.scenario.is_none();
             return summary.checked(self.subject.definition());
         };
         Err(self.explain(self.with_story(failed)?))
@@ -500,7 +507,7 @@ impl<'a> Campaign<'a> {
         let plan = Plan::only(outcome.report.seed);
         let mut summary = Summary::of(outcome, &plan);
         summary.warnings = self.warnings();
-        Ok(summary)
+        summary.checked(self.subject.definition())
     }
 
     /// Runs this campaign's scenario, which is from `file`, with the seed that it records. Returns the run if it

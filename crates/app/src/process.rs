@@ -1,5 +1,5 @@
 //! Simulates an application that runs in another process, exchanging JSON lines in lockstep. The Python
-//! package implements the other side.
+//! package implements the other side, and so needs no extension module.
 //!
 //! The application sends a `Greeting`. It then receives one line at a time and answers each with a list of
 //! `Step`s, until a line carries the result of the campaign. Bytes are encoded as Latin-1 text.
@@ -70,6 +70,10 @@ enum Line<'a> {
         now_ns: u64,
         ticket: Ticket,
         outcome: &'static str,
+    },
+    Kill {
+        now_ns: u64,
+        client: usize,
     },
     /// Ends each run. Also used to check that a worker is available.
     Finish,
@@ -296,6 +300,7 @@ impl Program for &Process {
     fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action> {
         let (ticket, outcome) = match event {
             Event::Begin(task) => return self.exchange(&Line::Begin { now_ns, task }),
+            Event::Kill(client) => return self.exchange(&Line::Kill { now_ns, client }),
             Event::Reply(ticket, Reply::Http(response)) => {
                 let read = response
                     .headers()

@@ -20,6 +20,7 @@ use cartwheel_sim::{Observers, Report, ScenarioFile};
 
 use crate::clocks::Clock;
 use crate::gateway::{Change, Changes, Gateway, InvalidRequest, Pause, Position, Traffic};
+use crate::hostile::Size;
 use crate::met::Met;
 use crate::program::{
     Action, CHECK, Definition, Ending, Event, Mistake, Program, Route, SETUP, Start, Subject, Task,
@@ -97,6 +98,8 @@ pub struct Tally {
     pub errors: u64,
     pub crashes: u64,
     pub traffic: Traffic,
+    /// The size of each visit whose requests were all answered.
+    pub sizes: Vec<Size>,
     pub first_error: Option<String>,
     /// Requests that failed after all retries, whether or not the visit handled the error.
     pub met: BTreeMap<Met, u64>,
@@ -144,6 +147,9 @@ struct Run<'a> {
     latest_tasks: BTreeMap<usize, Task>,
     /// The clients whose latest visit has met a failed request.
     troubled: BTreeSet<usize>,
+    may_crash: bool,
+    /// The clients whose latest visit has crashed.
+    crashed: BTreeSet<usize>,
     last_end_ns: u64,
     setup_ns: Option<u64>,
     /// `Some` while background tasks are suspended. Their inputs wait here until the check starts.
@@ -203,6 +209,8 @@ pub fn run(
         tasks: BTreeMap::new(),
         latest_tasks: BTreeMap::new(),
         troubled: BTreeSet::new(),
+        may_crash: definition.may_crash && start.allows_crashes,
+        crashed: BTreeSet::new(),
         last_end_ns: 0,
         setup_ns: None,
         held_inputs: None,
@@ -312,8 +320,12 @@ impl Application for Run<'_> {
 }
 
 impl Run<'_> {
-    fn begin_visit(&mut self, cluster: &mut Cluster<'_, '_>, visit: AppVisit) {
+    fn begin_visit(&mut self, cluster: &mut Cluster<'_, '_>, mut visit: AppVisit) {
         let client = visit.client as usize - 1;
+        if !self.may_crash {
+            visit.crash_after_writes = None;
+        }
+        self.gateway.faults.begin(client, &visit);
         if let Some(duration) = visit.pause {
             let pause = Pause {
                 responses_left: visit.pause_after.unwrap_or(1),
@@ -327,6 +339,7 @@ impl Run<'_> {
             name: visit.name,
             id: visit.id,
             seed: visit.seed,
+            follows_crash: self.crashed.remove(&client),
         };
         self.begin(cluster, task);
     }
@@ -430,6 +443,8 @@ impl Run<'_> {
 
     /// Enforces the time limits of visits and background tasks. Runs periodically while there is work.
     fn watch(&mut self, cluster: &mut Cluster<'_, '_>) {
+        self.kill_crashed_visits(cluster);
+
         let late = self
             .tasks
             .values()
@@ -452,6 +467,18 @@ impl Run<'_> {
         if self.is_watching {
             let after_ns = self.skip_sleep(cluster).unwrap_or(SECOND_NS);
             cluster.wake(WATCH, after_ns);
+        }
+    }
+
+    fn kill_crashed_visits(&mut self, cluster: &mut Cluster<'_, '_>) {
+        for client in self.gateway.faults.overdue(cluster.now_ns()) {
+            self.step(cluster, Event::Kill(client));
+            if self.tasks.contains_key(&client) {
+                self.gateway.faults.end(client);
+                self.story.note(cluster.now_ns(), client, || {
+                    "keeps retrying, so it is reconnected".into()
+                });
+            }
         }
     }
 
@@ -485,7 +512,16 @@ impl Run<'_> {
 
     fn count_client_error(&mut self, now_ns: u64, client: usize, met: Met) {
         self.troubled.insert(client);
-        self.story.note_given_up(now_ns, client, met);
+        if met.ends_retries() {
+            self.gateway.faults.on_last_attempt(client);
+        }
+        if self.gateway.faults.has_crashed(client) {
+            return;
+        }
+
+        if met.ends_retries() {
+            self.story.note_given_up(now_ns, client, met);
+        }
         if let Some(task) = self.latest_tasks.get(&client) {
             let tally = self.tallies.entry(task.name.clone()).or_default();
             *tally.met.entry(met).or_default() += 1;
@@ -500,7 +536,14 @@ impl Run<'_> {
         if let Some(traffic) = self.gateway.traffic.remove(&client)
             && let Some(task) = self.latest_tasks.get(&client)
         {
-            self.tallies.entry(task.name.clone()).or_default().traffic += traffic;
+            let tally = self.tallies.entry(task.name.clone()).or_default();
+            tally.traffic += traffic;
+            if traffic.requests > 0 && traffic.answers == traffic.requests {
+                tally.sizes.push(Size {
+                    requests: traffic.requests,
+                    writes: traffic.writes,
+                });
+            }
         }
     }
 
@@ -592,6 +635,20 @@ impl Run<'_> {
         }
     }
 
+    /// Returns how a visit has ended. After a crash, only a failure counts.
+    fn end_faults(&mut self, now_ns: u64, client: usize, ending: Ending) -> Ending {
+        let has_crashed = self.gateway.faults.has_crashed(client);
+        self.gateway.faults.end(client);
+        match ending {
+            Ending::Failed(_) => return ending,
+            _ if has_crashed => {}
+            Ending::Crashed => self.story.note_crash(now_ns, client),
+            _ => return ending,
+        }
+        self.crashed.insert(client);
+        Ending::Crashed
+    }
+
     fn end(&mut self, cluster: &mut Cluster<'_, '_>, client: usize, ending: Ending) {
         let Some((task, began_ns)) = self.tasks.remove(&client) else {
             return;
@@ -604,9 +661,10 @@ impl Run<'_> {
                     .note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
             }
         }
-        self.story.end_task(cluster.now_ns(), &task);
+        self.story.end_task(cluster.now_ns(), &task, &ending);
         self.last_end_ns = cluster.now_ns();
         self.gateway.pauses.remove(&client);
+        let ending = self.end_faults(cluster.now_ns(), client, ending);
 
         // Test code that ends with the error of its invalid request did not expect it.
         if let Some(request) = self.unjudged_invalid.take()
@@ -619,10 +677,7 @@ impl Run<'_> {
         let is_done = matches!(ending, Ending::Done);
         match ending {
             Ending::Done => tally.done += 1,
-            Ending::Crashed => {
-                self.story.note_crash(cluster.now_ns(), client);
-                tally.crashes += 1;
-            }
+            Ending::Crashed => tally.crashes += 1,
             Ending::Error(error) => {
                 self.story.note(cluster.now_ns(), client, || {
                     format!("ends with an error: {error}")

@@ -1,6 +1,7 @@
 //! Finds out what a failure depends on, by repeating its run with changes.
 
 use cartwheel_sim::cause::{Cause, Effort, Suspects};
+use cartwheel_sim::scenario::AppVisit;
 use cartwheel_sim::{Observers, ScenarioFile};
 
 use super::repeats::{RERUNS, Recurrence};
@@ -35,9 +36,11 @@ impl Campaign<'_> {
             }
         } else if let Some(Blame { who, mistake, .. }) = &outcome.mistake {
             let place = outcome.place(mistake);
-            cause.say(format!("{who} fails at {place}"));
+            let failure = format!("{who} fails at {place}");
             if is_testable && outcome.invalid.is_none() {
-                focus = self.test_requests(outcome, who, &mut cause);
+                focus = self.test_requests(outcome, (who, &failure), &mut cause);
+            } else {
+                cause.say(failure);
             }
         }
 
@@ -53,8 +56,9 @@ impl Campaign<'_> {
         if self.is_exact() { 1 } else { PASSES_MIN }
     }
 
-    fn test_requests(&self, failed: &Outcome, who: &str, cause: &mut Cause) -> Focus {
-        let budget = self.budget(SECONDS_MAX);
+    fn test_requests(&self, failed: &Outcome, failure: (&str, &str), cause: &mut Cause) -> Focus {
+        // A failure that needs a long run also needs longer experiments.
+        let budget = self.budget(SECONDS_MAX.max(self.settings.shrink_seconds));
         let run = |scenario: &ScenarioFile, story, variation: &Variation| {
             if !budget.is_left() || self.subject.is_stopped() {
                 return None;
@@ -79,10 +83,17 @@ impl Campaign<'_> {
             }
             Some(outcome)
         };
-        why::explain(failed, who, self.subject.definition(), &repeat, cause)
+        why::explain(failed, failure, self.subject.definition(), &repeat, cause)
     }
 
     fn test_suspects(&self, outcome: &Outcome, cause: &mut Cause) {
+        // The suspects are the cluster's faults. To say that there are none would deny those of the visits.
+        if outcome.expanded.fault.is_empty()
+            && outcome.expanded.app_visit.iter().any(AppVisit::may_be_cut_off)
+        {
+            return;
+        }
+
         // Removing faults is shrinking too, and the runs of a command can be slow.
         let budget = if self.subject.definition().is_command {
             self.budget(self.settings.shrink_seconds.min(SECONDS_MAX))

@@ -12,6 +12,8 @@ const SMALL: Size = Size {
     ..Size::SMALL
 };
 
+const MANY_VISITS: usize = 64;
+
 /// Returns the smallest scenario that fails in the same way as `failing`, and the number of runs it took to
 /// find.
 ///
@@ -36,6 +38,7 @@ pub fn shrink(
 
 /// Tries all steps once.
 fn round(search: &mut Search<'_>) {
+    start_late(search);
     end_early(search);
     search.try_two_seeds(&ScenarioFile {
         fault: Vec::new(),
@@ -43,7 +46,7 @@ fn round(search: &mut Search<'_>) {
     });
     steps::remove_faults(search);
     remove_visits(search);
-    remove_pauses(search);
+    remove_faults_of_visits(search);
     remove_settings(search);
 
     nodes::remove_nodes(search);
@@ -54,21 +57,50 @@ fn round(search: &mut Search<'_>) {
     renumber(search);
 }
 
-/// Tries longer and longer prefixes of the run. An application can be slow, so short runs come first.
-fn end_early(search: &mut Search<'_>) {
-    let mut count = 8;
-    while let Some(end) = search.best.app_visit.get(count).map(|visit| visit.at) {
-        let mut candidate = ScenarioFile {
-            duration: end,
-            ..search.best.clone()
+/// Tries only the last few visits. If healthy visits overwrite the damage, no prefix of the run fails.
+fn start_late(search: &mut Search<'_>) {
+    for count in [2, 8] {
+        let Some(first @ 1..) = search.best.app_visit.len().checked_sub(count) else {
+            return;
         };
-        candidate.app_visit.truncate(count);
-        candidate.fault.retain(|fault| fault.at() < end);
+
+        let mut candidate = search.best.clone();
+        candidate.app_visit.drain(..first);
+        let start = candidate.app_visit[0].at;
+        candidate.fault.retain(|fault| fault.at() >= start);
         if search.try_two_seeds(&candidate) {
             return;
         }
+    }
+}
+
+/// Tries longer and longer prefixes of the run. An application can be slow, so short runs come first.
+fn end_early(search: &mut Search<'_>) {
+    let mut passing = 0;
+    let mut count = 8;
+    while count < search.best.app_visit.len() && !try_prefix(search, count) {
+        passing = count;
         count *= 2;
     }
+
+    // A failure that needs many visits probably needs an amount of data, so look for the visit that reaches it.
+    while passing >= MANY_VISITS && passing + 1 < search.best.app_visit.len() {
+        let middle = passing.midpoint(search.best.app_visit.len());
+        if !try_prefix(search, middle) {
+            passing = middle;
+        }
+    }
+}
+
+fn try_prefix(search: &mut Search<'_>, count: usize) -> bool {
+    let end = search.best.app_visit[count].at;
+    let mut candidate = ScenarioFile {
+        duration: end,
+        ..search.best.clone()
+    };
+    candidate.app_visit.truncate(count);
+    candidate.fault.retain(|fault| fault.at() < end);
+    search.try_two_seeds(&candidate)
 }
 
 fn remove_visits(search: &mut Search<'_>) {
@@ -89,15 +121,15 @@ fn remove_visits(search: &mut Search<'_>) {
     });
 }
 
-fn remove_pauses(search: &mut Search<'_>) {
-    for index in 0..search.best.app_visit.len() {
+/// Tries the faults of all visits together, and then those of each.
+fn remove_faults_of_visits(search: &mut Search<'_>) {
+    let len = search.best.app_visit.len();
+    for part in std::iter::once(0..len).chain((0..len).map(|index| index..index + 1)) {
         let mut candidate = search.best.clone();
-        let visit = &mut candidate.app_visit[index];
-        visit.pause_after = None;
-        if visit.pause.is_some() {
-            visit.pause = None;
-            search.try_two_seeds(&candidate);
+        for visit in &mut candidate.app_visit[part] {
+            visit.clear_faults();
         }
+        search.try_two_seeds(&candidate);
     }
 }
 
