@@ -183,8 +183,8 @@ impl Env {
     /// Returns a seed for a part of the node that has its own random number generator.
     pub fn split_seed(&mut self) -> [u8; 32] {
         let mut seed = [0; 32];
-        for word in seed.chunks_exact_mut(8) {
-            word.copy_from_slice(&self.rng.next_u64().to_le_bytes());
+        for word in seed.as_chunks_mut().0 {
+            *word = self.rng.next_u64().to_le_bytes();
         }
         seed
     }

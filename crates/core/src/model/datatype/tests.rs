@@ -263,11 +263,11 @@ fn an_operation_can_increment_a_counter_twice_and_its_retries_do_not_count() {
         context: None,
     };
     let value_of = |map: &Map| {
-        let counters = map.0.values().filter_map(|entry| match &entry.value {
+        let mut counters = map.0.values().filter_map(|entry| match &entry.value {
             FieldValue::Counter(counter) => Some(counter.value()),
             _ => None,
         });
-        counters.last().unwrap()
+        counters.next_back().unwrap()
     };
     let values = |value: &DataType| match &fields(value).0.values().next().unwrap().value {
         FieldValue::Map(inner) => (value_of(fields(value)), value_of(inner)),

@@ -342,8 +342,7 @@ fn a_home_that_moves_up_fetches_where_keys_may_have_fewer_homes() {
 fn two_releases_that_choose_different_homes_agree_on_one_ring() {
     let mut world = World::new();
     let ring = world.0[0].ring.clone();
-    for at in 0..2 {
-        let cluster = &mut world.0[at];
+    for cluster in &mut world.0[..2] {
         cluster.set_status(NodeId(3), MemberStatus::Removed);
         cluster.take_steps();
     }

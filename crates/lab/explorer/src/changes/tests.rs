@@ -179,11 +179,6 @@ fn every_built_in_failure_can_be_made_green() {
             continue;
         }
         failures += 1;
-        println!(
-            "{failures}. {}: {} events",
-            scenario.name,
-            explorer.report().events
-        );
         if !can_be_made_green(&scenario, &explorer) {
             stay_red.push(explorer.report().scenario.clone());
         }

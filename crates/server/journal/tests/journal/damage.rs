@@ -201,7 +201,9 @@ fn damage_batch(directory: &mut Directory, sequence: u64, rng: &mut Rng) {
     for name in directory.list().expect("listed") {
         directory.damage(&name, |bytes| {
             for page in bytes
-                .chunks_exact_mut(PAGE)
+                .as_chunks_mut::<PAGE>()
+                .0
+                .iter_mut()
                 .filter(|page| page[20..].starts_with(&payload))
             {
                 if rng.below(2) == 0 {

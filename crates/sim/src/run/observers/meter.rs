@@ -95,7 +95,7 @@ impl Meter {
             ("false_suspicions".into(), self.false_suspicions),
         ]);
         for counter in Counter::ALL {
-            counts.insert(counter.name().into(), self.count_of(*counter));
+            counts.insert(counter.name(), self.count_of(*counter));
         }
         for (traffic, bytes) in Traffic::ALL.iter().zip(self.bytes) {
             counts.insert(format!("bytes_{}", traffic.name()), bytes);

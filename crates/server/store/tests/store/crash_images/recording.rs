@@ -411,7 +411,9 @@ fn bytes(quoted: &str) -> Vec<u8> {
     };
     let quoted = quoted.trim_matches('"').as_bytes();
     quoted
-        .chunks_exact(4)
+        .as_chunks::<4>()
+        .0
+        .iter()
         .map(|escape| digit(escape[2]) * 16 + digit(escape[3]))
         .collect()
 }
