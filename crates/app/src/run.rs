@@ -8,18 +8,23 @@
 //!
 //! After the first failure, the application gets no further input.
 
+mod outcome;
+mod preparation;
+mod time_limits;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::bucket::{Props, TypeError};
 use cartwheel_core::listing::{Entry, Indexer};
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{AdminOp, Status};
 use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
 use cartwheel_sim::scenario::AppVisit;
-use cartwheel_sim::{Observers, Report, ScenarioFile};
+use cartwheel_sim::{Observers, ScenarioFile};
 
+pub use self::outcome::{Blame, InvalidSend, Outcome, Tally};
+use self::preparation::Waiting;
 use crate::clocks::Clock;
-use crate::gateway::{Change, Changes, Gateway, InvalidRequest, Pause, Position, Traffic};
+use crate::gateway::{Change, Changes, Gateway, InvalidRequest, Pause, Position};
 use crate::hostile::Size;
 use crate::met::Met;
 use crate::program::{
@@ -32,78 +37,11 @@ const PREPARATION: Ticket = 1 << 61;
 const WATCH: Ticket = PREPARATION + 1;
 
 const SECOND_NS: u64 = 1_000_000_000;
-const POLL_NS: u64 = 10_000_000;
-/// Faults can keep nodes from learning about the bucket types. After this time, the visits start as soon as
-/// the types exist.
-const PREPARATION_NS_MAX: u64 = 3 * SECOND_NS;
 const VISIT_NS_MAX: u64 = 600 * SECOND_NS;
 /// Caps a request's timeout, which the application chooses. It is well above the time limit of a visit, so
 /// a visit reaches that limit before it can notice the cap.
 const TIMEOUT_NS_MAX: u64 = 2 * VISIT_NS_MAX;
-/// How long background tasks keep running after the last visit, and after the check. A task that writes
-/// forever would keep the replicas from converging.
-const BACKGROUND_NS_MAX: u64 = 10 * SECOND_NS;
-
-/// After this time without a request, the nodes are paused while the check sleeps, so that days pass quickly.
-const IDLE_NS_MAX: u64 = 60 * SECOND_NS;
 const CHECK_SLEEP_NS_MAX: u64 = 400 * 86_400 * SECOND_NS;
-/// A check that wakes up this often without a request is polling for something that never happens.
-const SKIPS_MAX: u32 = 5_000;
-
-pub struct Outcome {
-    /// Whether the application's check judges writes that a single-value bucket discards.
-    pub may_discard_writes: bool,
-    pub report: Report,
-    /// The scenario, expanded into the run's explicit visits and faults.
-    pub expanded: ScenarioFile,
-    /// The first failure of the application.
-    pub mistake: Option<Blame>,
-    /// The request to blame, if that failure is an invalid request.
-    pub invalid: Option<InvalidSend>,
-    /// When the setup completed.
-    pub setup_ns: Option<u64>,
-    pub tallies: BTreeMap<String, Tally>,
-    pub story: Story,
-}
-
-impl Outcome {
-    /// Returns where the application has failed. For an invalid request, that is the line that sends it.
-    pub fn place<'a>(&'a self, mistake: &'a Mistake) -> &'a str {
-        let places = self
-            .invalid
-            .as_ref()
-            .map(|invalid| self.story.places_of(invalid.ticket));
-        places.and_then(<[String]>::first).unwrap_or(&mistake.place)
-    }
-}
-
-pub struct Blame {
-    /// What failed, as the report calls it: a visit such as `add #2`, or something else, such as `teardown`.
-    pub who: String,
-    pub mistake: Mistake,
-    /// Whether one of the visit's requests had failed, or been given up.
-    pub follows_error: bool,
-}
-
-pub struct InvalidSend {
-    pub visit_name: String,
-    pub ticket: Ticket,
-}
-
-/// Totals for all visits with the same name.
-#[derive(Clone, Debug, Default)]
-pub struct Tally {
-    pub done: u64,
-    /// The number of visits that ended with a client error.
-    pub errors: u64,
-    pub crashes: u64,
-    pub traffic: Traffic,
-    /// The size of each visit whose requests were all answered.
-    pub sizes: Vec<Size>,
-    pub first_error: Option<String>,
-    /// Requests that failed after all retries, whether or not the visit handled the error.
-    pub met: BTreeMap<Met, u64>,
-}
 
 /// A deviation from the run that the scenario and seed determine, used to find out what a failure depends on.
 #[derive(Clone, Debug, Default)]
@@ -123,13 +61,6 @@ impl Variation {
             _ => None,
         }
     }
-}
-
-/// A wait for the nodes to agree on bucket types and properties, before the setup or the first visits.
-#[derive(Clone, Copy)]
-struct Waiting {
-    since_ns: u64,
-    needs_setup: bool,
 }
 
 struct Run<'a> {
@@ -359,66 +290,6 @@ impl Run<'_> {
         self.tallies.get(SETUP).is_some_and(|tally| tally.done == 0)
     }
 
-    /// Takes the next step in preparing for the first visits. Returns `true` if the setup should start now.
-    fn prepare(&mut self, cluster: &mut Cluster<'_, '_>) -> bool {
-        let Some(Waiting {
-            since_ns,
-            needs_setup,
-        }) = self.waiting
-        else {
-            return false;
-        };
-
-        let serving =
-            (0..self.founders).find(|node| cluster.status(*node).is_some_and(|status| status.serves()));
-        let types_exist_somewhere = self
-            .types
-            .iter()
-            .all(|(name, _)| cluster.has_type(name.as_bytes()));
-        let wait_ns_max = if types_exist_somewhere {
-            PREPARATION_NS_MAX
-        } else {
-            VISIT_NS_MAX
-        };
-        let is_late = cluster.now_ns() >= since_ns + wait_ns_max;
-
-        let next = serving.and_then(|node| Some((node, self.next_change(&cluster.status(node)?)?)));
-        let serving_node_has_types = serving.is_some() && next.is_none();
-        if let Some((node, op)) = next {
-            cluster.change(PREPARATION, node, op);
-        }
-
-        let may_start = is_late || (serving_node_has_types && cluster.is_ready());
-        if !may_start {
-            cluster.wake(PREPARATION, POLL_NS);
-            return false;
-        }
-
-        self.waiting = None;
-        if !needs_setup {
-            for client in 0..self.clocks.len() {
-                cluster.resume(client);
-            }
-        }
-        needs_setup
-    }
-
-    /// Returns the next step in creating the bucket types, or `None` if the node has them all.
-    fn next_change(&self, status: &Status<'_>) -> Option<AdminOp> {
-        let (name, props) = self
-            .types
-            .iter()
-            .find(|(name, _)| !status.cluster().has_type(name.as_bytes()))?;
-        let name = name.as_bytes().to_vec();
-        let props = props.clone();
-        let exists = status.cluster().types.contains_key(&name);
-        Some(if exists {
-            AdminOp::ActivateType { name }
-        } else {
-            AdminOp::CreateType { name, props }
-        })
-    }
-
     fn begin(&mut self, cluster: &mut Cluster<'_, '_>, task: Task) {
         let error_ns = if task.is_setup_or_check() {
             0
@@ -439,75 +310,6 @@ impl Run<'_> {
             cluster.wake(WATCH, SECOND_NS);
         }
         self.step(cluster, Event::Begin(task));
-    }
-
-    /// Enforces the time limits of visits and background tasks. Runs periodically while there is work.
-    fn watch(&mut self, cluster: &mut Cluster<'_, '_>) {
-        self.kill_crashed_visits(cluster);
-
-        let late = self
-            .tasks
-            .values()
-            .find(|(_, began_ns)| cluster.now_ns() > began_ns + VISIT_NS_MAX);
-        if let Some((task, _)) = late {
-            let message = "it has not ended after ten simulated minutes. It sleeps that long, retries a \
-                request forever, or waits for something that is not simulated, such as a thread or a \
-                socket of its own";
-            self.story
-                .note(cluster.now_ns(), task.client, || "is still running".into());
-            self.fail(task.label(), "its time limit", message.into());
-        }
-
-        let are_visits_over = self.waiting.is_none() && self.tasks.is_empty() && !cluster.may_begin_visits();
-        if are_visits_over && cluster.now_ns() > self.last_end_ns + BACKGROUND_NS_MAX {
-            self.suspend_background_tasks();
-        }
-
-        self.is_watching = self.has_work();
-        if self.is_watching {
-            let after_ns = self.skip_sleep(cluster).unwrap_or(SECOND_NS);
-            cluster.wake(WATCH, after_ns);
-        }
-    }
-
-    fn kill_crashed_visits(&mut self, cluster: &mut Cluster<'_, '_>) {
-        for client in self.gateway.faults.overdue(cluster.now_ns()) {
-            self.step(cluster, Event::Kill(client));
-            if self.tasks.contains_key(&client) {
-                self.gateway.faults.end(client);
-                self.story.note(cluster.now_ns(), client, || {
-                    "keeps retrying, so it is reconnected".into()
-                });
-            }
-        }
-    }
-
-    fn suspend_background_tasks(&mut self) {
-        if self.held_inputs.is_none() && !self.gateway.has_late_writes() {
-            self.held_inputs = Some(Vec::new());
-        }
-    }
-
-    /// Pauses the nodes until just after the next timer, if the check is only sleeping. Returns the length of
-    /// the pause.
-    fn skip_sleep(&mut self, cluster: &mut Cluster<'_, '_>) -> Option<u64> {
-        let now_ns = cluster.now_ns();
-        let (_, began_ns) = self.tasks.values_mut().find(|(task, _)| task.name == CHECK)?;
-        let wake_ns = self.gateway.next_wake_ns()?;
-        if now_ns < self.gateway.last_request_ns + IDLE_NS_MAX
-            || wake_ns > CHECK_SLEEP_NS_MAX
-            || self.skips == SKIPS_MAX
-        {
-            return None;
-        }
-
-        self.skips += 1;
-        // The next call must come before the nodes resume, so that it can extend their pause.
-        let skipped_ns = wake_ns.saturating_sub(now_ns) + 1;
-        cluster.pause_until(now_ns + skipped_ns + 1);
-        // The skipped time does not count towards the check's time limit.
-        *began_ns += skipped_ns;
-        Some(skipped_ns)
     }
 
     fn count_client_error(&mut self, now_ns: u64, client: usize, met: Met) {

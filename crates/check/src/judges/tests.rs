@@ -277,14 +277,14 @@ fn an_assignment_never_loses_to_one_that_its_client_had_read() {
 #[test]
 fn a_fault_excuses_only_the_writes_that_it_has_undone() {
     let mut observations = run(KeyKind::Siblings, &[put(1, &[]), put(3, &[1])], versions(&[1]));
-    observations.rollbacks = Vec::from([2 * SECOND..=4 * SECOND]);
+    observations.rollbacks = std::iter::once(2 * SECOND..=4 * SECOND).collect();
     assert_eq!(result(&observations), (vec![], vec![Exemption::RolledBack]));
 
     let mut in_backups = observations.clone();
     in_backups.internals = Some(crate::Internals::default());
     assert_eq!(result(&in_backups).0, [Kept, StaysDeleted]);
 
-    observations.rollbacks = Vec::from([4 * SECOND..=5 * SECOND]);
+    observations.rollbacks = std::iter::once(4 * SECOND..=5 * SECOND).collect();
     assert_eq!(result(&observations).0, [Kept, StaysDeleted]);
     observations.destroyed.insert(WriteId(3));
     assert_eq!(

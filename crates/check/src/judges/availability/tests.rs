@@ -228,7 +228,7 @@ fn detection_time_needs_a_fault_and_ends_with_the_first_message() {
 #[test]
 fn an_overload_needs_long_queues_at_the_homes_and_a_cause_that_lasts() {
     let mut fixture = Fixture::new();
-    fixture.internals.strains = Vec::from([0..=6_000 * MS]);
+    fixture.internals.strains = std::iter::once(0..=6_000 * MS).collect();
     fixture
         .internals
         .long_queues
@@ -239,7 +239,7 @@ fn an_overload_needs_long_queues_at_the_homes_and_a_cause_that_lasts() {
         .long_queues
         .push(outage(Part::Node(3), 1_000, 9_000));
     assert_eq!(fixture.excuse_of_write(), Some(Overloaded));
-    fixture.internals.strains = Vec::from([0..=4_000 * MS]);
+    fixture.internals.strains = std::iter::once(0..=4_000 * MS).collect();
     assert_eq!(fixture.excuse_of_write(), None);
 }
 
