@@ -89,6 +89,17 @@ def test_why_names_a_swallowed_read_whose_write_would_fail_too() -> None:
     assert "go #1 read sessions/ann" in text and "swallowed this failure" in text and "That read comes from" in text
 
 
+def test_why_names_a_request_id_that_two_visits_share() -> None:
+    def go(v: Visit) -> None:
+        v.client.counter("sold", "tea", bucket_type="counters").increment(request_id="7" * 32)
+
+    def check(self: object, v: Visit) -> None:
+        assert v.client.counter("sold", "tea", bucket_type="counters").fetch() == 2
+
+    text = why(app_of(go, check=check, bucket_types={"counters": {"datatype": "counter"}}), visits({}, {}))
+    assert "It had the request ID of the write of go #1" in text and "That write comes from" in text
+
+
 def test_why_tells_events_in_order_and_shows_where_long_siblings_differ() -> None:
     def go(v: Visit) -> None:
         found = v.client.get("b", "k")

@@ -184,10 +184,11 @@ impl Campaign<'_> {
             ..
         } = outcome;
         let visits = run.app_visit.len();
+        let cut_visits = run.app_visit.iter().filter(|visit| visit.may_be_cut_off());
         let size = format!(
             "{} and {} on {}",
             counted(visits, "visit"),
-            counted(run.fault.len(), "fault"),
+            counted(run.fault.len() + cut_visits.count(), "fault"),
             counted(run.cluster.nodes as usize, "node")
         );
         let command = match file {

@@ -40,7 +40,7 @@ const FINDINGS_MAX: usize = 3;
 
 /// The possible explanations, in the order in which they are tested.
 #[rustfmt::skip]
-const HYPOTHESES: [(Hypothesis, Tested, Rank); 15] = [
+const HYPOTHESES: [(Hypothesis, Tested, Rank); 16] = [
     (Hypothesis::WrongClocks,    Tested::Always,                             Rank::Clocks),
     (Hypothesis::Crashes,        Tested::Always,                             Rank::Outcome),
     (Hypothesis::Pauses,         Tested::Always,                             Rank::Circumstance),
@@ -50,6 +50,7 @@ const HYPOTHESES: [(Hypothesis, Tested, Rank); 15] = [
     (Hypothesis::UnknownOutcome, Tested::Always,                             Rank::Outcome),
     (Hypothesis::MissingWrite,   Tested::Unless(Hypothesis::UnknownOutcome), Rank::Outcome),
     (Hypothesis::SecondWinner,   Tested::Unless(Hypothesis::UnknownOutcome), Rank::Outcome),
+    (Hypothesis::ReusedId,       Tested::Always,                             Rank::Outcome),
     (Hypothesis::DroppedPart,    Tested::Always,                             Rank::OtherRequest),
     // Many a run passes without one of its errors, or with another order, so these are a last resort.
     (Hypothesis::OthersRead,     Tested::WithoutCause,                       Rank::OtherRequest),
@@ -75,6 +76,8 @@ enum Hypothesis {
     MissingWrite,
     /// The conditions of two concurrent writes both held.
     SecondWinner,
+    /// Two visits gave different writes the same request ID.
+    ReusedId,
     /// A write left out something that the key had.
     DroppedPart,
     /// A read of another visit was stale.
@@ -246,6 +249,7 @@ impl<'a> Inquiry<'a> {
             Hypothesis::FailedRead => self.failed_read(),
             Hypothesis::UnknownOutcome => self.unknown_outcome(&self.suspect_writes(evidence)),
             Hypothesis::SecondWinner => self.second_winner(&self.suspect_writes(evidence)),
+            Hypothesis::ReusedId => self.reused_id(),
             Hypothesis::DroppedPart => self.dropped_part(&self.suspect_writes(evidence)),
             Hypothesis::OthersRead => {
                 let reads = self.reads(|read| read.who != self.who);

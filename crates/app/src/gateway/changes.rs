@@ -34,6 +34,8 @@ pub enum Change {
     Answer(Answer),
     /// The put has this value, and this expiry if there is one.
     Put(Value, Option<Expiry>),
+    /// The write has this request ID.
+    Id(RequestId),
 }
 
 /// The place of a request within its visit. Changes to other visits do not move it.

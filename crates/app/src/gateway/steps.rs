@@ -67,6 +67,7 @@ impl Gateway<'_> {
                 *value = other;
                 options.expires_at = expiry.or(options.expires_at);
             }
+            Some(Change::Id(other)) => step.request = other,
             Some(Change::Put(..)) | None => {}
         }
 

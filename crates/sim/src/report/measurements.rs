@@ -35,6 +35,8 @@ pub struct Measurements {
     pub undone_writes: u64,
     /// The fraction of the requests in the last tenth of `duration` that succeeded, if there were at least ten.
     pub final_availability: Option<f64>,
+    /// The writes that failed between the last one that succeeded and the end of `duration`.
+    pub final_failed_writes: u64,
     /// The bytes that all journals take for an application's data types. Other runs do not measure this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_type_journal_bytes: Option<u64>,
@@ -133,6 +135,9 @@ pub struct Measurements {
 }
 
 impl Measurements {
+    /// Below this [`final_availability`](Self::final_availability), the cluster counts as failing.
+    pub const FINAL_AVAILABILITY_MIN: f64 = 0.9;
+
     /// Returns the faults that took effect, in order.
     pub fn faults(&self) -> &[super::timeline::FaultPeriod] {
         &self.faults

@@ -120,6 +120,13 @@ impl Symptom {
     /// and an example.
     pub fn cause(self, report: &Report) -> String {
         let check = Failure::Symptom(self).check(report);
+        if let Some(sentence) = &report.measurements.lack_of_progress
+            && self == Self::Guarantee(Guarantee::Writable)
+            && self.examples(report).first() == Some(sentence)
+        {
+            return format!("The run tested nothing ({check}): {sentence}");
+        }
+
         let problem = self.problem_in(report);
         match self.examples(report).first() {
             Some(example) if !self.has_many_rules() => format!("{problem} ({check}): {example}"),

@@ -56,6 +56,8 @@ pub struct Campaign {
     pub requests: u64,
     /// The number of those that succeeded.
     pub requests_succeeded: u64,
+    /// For each seed whose clients were [still failing at the end](Report::final_failures), how they were.
+    pub final_failures: BTreeMap<u64, String>,
     /// The highest 99th percentile of any seed for gets and for puts, or `None` if none succeeded.
     pub p99_us_max: [Option<u64>; 2],
     /// The settings of a fork that the runs have read. Only the caller knows the scenarios, and can add to it.
@@ -251,6 +253,8 @@ impl Campaign {
         self.acked_writes += report.acked_writes;
         self.lost_writes += report.lost_writes;
         self.requests += report.operations();
+        self.final_failures
+            .extend(report.final_failures().map(|failures| (report.seed, failures)));
 
         self.judgement.add(&report.judgement);
         self.pairs.add(&report.measurements.pairs);

@@ -91,6 +91,10 @@ impl Statistics {
             self.final_requests += 1;
             self.final_successes += u64::from(result.is_ok());
         }
+        if request.kind != OperationKind::Get && now_ns <= self.end_ns {
+            let failed = &mut self.totals.final_failed_writes;
+            *failed = if result.is_ok() { 0 } else { *failed + 1 };
+        }
         if result.is_ok() {
             self.completed += u64::from(self.is_measuring(now_ns) && now_ns <= self.end_ns);
             self.totals.acked_changes += u64::from(request.kind == OperationKind::Update);

@@ -82,6 +82,24 @@ fn a_cluster_that_ends_overloaded_says_so_and_counts_resent_reads() {
 }
 
 #[test]
+fn successful_reads_do_not_hide_that_every_write_fails_at_the_end() {
+    let report = run(
+        "duration = '4s'\ncluster.nodes = 3\nworkload.registers = { keys = 10, read = 0.95, think = '20ms' }
+        fault = [
+            { disk_full = { at = '500ms', lasts = 'forever', node = 1 } },
+            { disk_full = { at = '500ms', lasts = 'forever', node = 2 } },
+        ]",
+    );
+    let failed = report.measurements.final_failed_writes;
+    assert!(
+        report
+            .summary()
+            .ends_with(&format!("but the last {failed} writes FAILED")),
+        "{report}"
+    );
+}
+
+#[test]
 fn a_slow_disk_is_a_fault_from_which_the_cluster_must_recover() {
     let report = run(
         "duration = '7s'\ncluster.nodes = 3\nworkload.registers = { keys = 5, rate = 100 }

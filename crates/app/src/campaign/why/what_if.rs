@@ -1,9 +1,10 @@
 //! Asks what would have happened if a request had ended differently.
 
+use cartwheel_core::id::RequestId;
 use cartwheel_core::{ClientError, UnmetCondition};
 
 use super::writes::Write;
-use super::{Event, Finding, Inquiry, SUSPECTS_MAX};
+use super::{Event, Finding, Inquiry, Kind, SUSPECTS_MAX};
 use crate::gateway::{Change, Changes, Position};
 use crate::run::Variation;
 use crate::story::{Access, Story};
@@ -95,12 +96,10 @@ impl<'a> Inquiry<'a> {
         self.try_successes(|| {
             let mut experiments = Vec::new();
             for (index, read) in self.accesses.iter().enumerate() {
-                let has_failed = read.is_read() && read.answer().is_none();
-                if has_failed && (story.given_up.contains(&read.position) || self.is_abandoned(index)) {
-                    let finding = Finding::new(
-                        &read.key,
-                        self.around_failed_read(read.into(), &read.who, read.at_ns),
-                    );
+                if read.is_read()
+                    && read.answer().is_none()
+                    && let Some(finding) = self.about_failed_read(index)
+                {
                     experiments.push(success(read.position, "that read succeeds", finding));
                 }
             }
@@ -118,6 +117,36 @@ impl<'a> Inquiry<'a> {
             }
             experiments
         })
+    }
+
+    /// Returns `None` if the application cannot have noticed that the read at `index` has failed.
+    fn about_failed_read(&self, index: usize) -> Option<Finding> {
+        let read = &self.accesses[index];
+        let noticed = || {
+            Finding::new(
+                &read.key,
+                self.around_failed_read(read.into(), &read.who, read.at_ns),
+            )
+        };
+        if self.failed.story.given_up.contains(&read.position) {
+            return Some(noticed());
+        }
+
+        // A read without a response may have been ended by a timeout of the application's own.
+        if read.result.is_some() || read.ended_ns == u64::MAX {
+            return None;
+        }
+        let next = self.later_accesses(index).next();
+        let Some(again) = next.filter(|next| next.is_read() && next.key == read.key) else {
+            return Some(noticed());
+        };
+        again.answer()?;
+
+        let remark =
+            "The client or the application then read the key again, so this may only have delayed the visit";
+        let mut finding = Finding::new(&read.key, [Event::from(read).remark(remark).blamed()]);
+        finding.kind = Kind::Effect;
+        Some(finding)
     }
 
     fn around_failed_read(&self, mut read: Event, who: &str, at_ns: u64) -> Vec<Event> {
@@ -170,16 +199,6 @@ impl<'a> Inquiry<'a> {
         let access = &self.accesses[index];
         let later = self.accesses[index + 1..].iter();
         later.filter(move |other| other.has_same_sender(access))
-    }
-
-    /// Returns whether a timeout of the application's own may have ended the read at `index`: it got no
-    /// response, and was not retried.
-    fn is_abandoned(&self, index: usize) -> bool {
-        let read = &self.accesses[index];
-        let next = self.later_accesses(index).next();
-        let is_retried =
-            next.is_some_and(|next| next.is_read() && next.key == read.key && next.answer().is_none());
-        read.result.is_none() && read.ended_ns != u64::MAX && !is_retried
     }
 
     /// Returns whether `write` has had no effect, although its visit has had some, or has ended without an error.
@@ -280,6 +299,30 @@ impl<'a> Inquiry<'a> {
             |next: &&Access| next.has_same_sender(changed) && !next.is_read() && next.at_ns > changed.at_ns;
         let next = outcome.story.accesses.iter().find(is_next)?;
         self.has_passed(&outcome).then(|| next.action_in_words())
+    }
+
+    /// Tests whether the failure depends on a write with the request ID of another visit's write.
+    pub(super) fn reused_id(&self) -> Option<Finding> {
+        let mut experiments = Vec::new();
+        for write in self
+            .writes
+            .iter()
+            .filter(|write| write.first.who != write.last.who)
+        {
+            let Write { first, last, .. } = *write;
+            let remark = format!(
+                "It had the request ID of the write of {}, so it counted as a retry",
+                first.who
+            );
+            let events = [Event::from(first), Event::from(last).remark(remark).blamed()];
+            experiments.push(Experiment {
+                position: last.position,
+                change: Change::Id(RequestId(last.request.0 ^ 1)),
+                condition: "it has an ID of its own",
+                finding: Finding::new(write.key(), events),
+            });
+        }
+        self.try_each(experiments)
     }
 
     /// Tests whether the failure depends on one of `writes` whose condition held despite a concurrent write.

@@ -166,6 +166,12 @@ fn service(campaign: &Campaign) -> Vec<String> {
     let [gets, puts] = campaign
         .p99_us_max
         .map(|max_us| max_us.map_or("unknown".into(), milliseconds));
+    if let Some((seed, failures)) = campaign.final_failures.first_key_value() {
+        let all = plural(campaign.seeds, "seed", "seeds");
+        let count = campaign.final_failures.len();
+        availability +=
+            &format!("; {count} of {all} ended with failing requests: in seed {seed}, {failures}");
+    }
     vec![
         row("availability", availability),
         row(

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_sim::report::why_unmeasured;
+use cartwheel_sim::report::{Measurements, why_unmeasured};
 use cartwheel_sim::text::row;
 
 use super::comparison::Combinations;
@@ -101,9 +101,24 @@ pub fn remarks(frame: &Frame) -> Vec<String> {
         lines.extend(missing_values(frame, name));
     }
 
+    lines.extend(final_failures(frame));
     lines.extend(oracles_off(frame).map(|names| row("oracles off", names)));
     lines.extend(unread_settings(frame));
     lines
+}
+
+/// Returns a line about the runs whose clients were still failing at the end, which can be green.
+fn final_failures(frame: &Frame) -> Option<String> {
+    let shares = numbers(frame, &frame.rows, "final_availability")?;
+    let failing = shares
+        .iter()
+        .filter(|share| **share < Measurements::FINAL_AVAILABILITY_MIN)
+        .count();
+    let text = format!(
+        "requests were still failing in {failing} of {} runs; see the column final_availability",
+        frame.rows.len()
+    );
+    (failing > 0).then(|| row("at the end", text))
 }
 
 pub fn oracles_off(frame: &Frame) -> Option<String> {

@@ -7,13 +7,13 @@ use crate::explain::cause;
 use crate::report::experiment::describe_unread;
 use crate::report::failure::Failure;
 use crate::report::symptom::Symptom;
-use crate::report::{CONVERGE, NO_LOST_ACK, Report, Verdict, percent};
+use crate::report::{CONVERGE, Measurements, NO_LOST_ACK, Report, Verdict, percent};
 use crate::scenario::counter::Counter;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, plural};
 
-/// Below this availability at the end of a run, its summary says that the cluster was failing.
-const FINAL_AVAILABILITY_MIN: f64 = 0.9;
+/// From this many failed writes in a row at the end of a run, the cluster counts as failing.
+const FINAL_FAILED_WRITES_MIN: u64 = 10;
 
 /// Returns the verdict row, and a row for each unmet expectation that no failed check accounts for.
 pub fn verdict(report: &Report) -> Vec<String> {
@@ -111,13 +111,23 @@ impl Report {
         if parts.is_empty() {
             parts.push("no check found a violation".into());
         }
-        if let Some(availability @ ..FINAL_AVAILABILITY_MIN) = self.measurements.final_availability {
+        parts.extend(self.final_failures().map(|failures| format!("but {failures}")));
+        parts.join(", ")
+    }
+
+    /// Describes how clients were still failing at the end of the run, if they were.
+    pub fn final_failures(&self) -> Option<String> {
+        if let Some(availability @ ..Measurements::FINAL_AVAILABILITY_MIN) =
+            self.measurements.final_availability
+        {
             let failed = percent(1.0 - availability);
-            parts.push(format!(
-                "but {failed} of the requests FAILED in the last tenth of the run"
+            return Some(format!(
+                "{failed} of the requests FAILED in the last tenth of the run"
             ));
         }
-        parts.join(", ")
+        // Successful reads can hide these in the availability.
+        let writes = self.measurements.final_failed_writes;
+        (writes >= FINAL_FAILED_WRITES_MIN).then(|| format!("the last {writes} writes FAILED"))
     }
 
     /// Describes what happened to acknowledged writes. Returns `None` if another part of the summary reports
