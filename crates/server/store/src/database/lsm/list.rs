@@ -129,7 +129,7 @@ fn encode(runs: &Runs) -> Result<Vec<u8>, EngineError> {
 
     let sections: [(&str, &[u8]); 8] = [
         ("format_version", &[3]),
-        ("crate_version", b"3.1.10"),
+        ("crate_version", b"3.1.14"),
         ("tree_type", &[0]),
         ("level_count", &[LEVEL_COUNT]),
         ("filter_hash_type", &[XXH3]),
