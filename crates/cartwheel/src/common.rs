@@ -10,6 +10,7 @@ pub mod files;
 pub mod journal;
 mod lookup;
 pub mod output;
+pub mod passes;
 pub mod provenance;
 pub mod signals;
 pub mod source;

@@ -19,8 +19,8 @@ use super::object::{KeyArgs, Target};
 use super::write::delete_all_versions;
 use crate::common::client::Client;
 use crate::common::output::{print_json_or, spinner};
+use crate::common::passes::compact_members;
 use crate::common::survey::{NodeSurvey, members};
-use crate::operate::cluster::upkeep::compact_members;
 
 /// The exit status if other directories or a tombstone still have some of the data.
 const SOME_REMAINS: u8 = 3;

@@ -6,7 +6,7 @@ pub mod show;
 mod space;
 pub mod status;
 mod transfers;
-pub mod upkeep;
+mod upkeep;
 mod warnings;
 
 use std::process::ExitCode;
