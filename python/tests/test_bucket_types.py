@@ -30,7 +30,7 @@ def test_a_new_type_works_at_every_node_at_once(connect: Callable[..., cartwheel
 
 
 def test_parallel_tests_can_create_the_same_type_while_a_node_is_down(cluster: Any) -> None:
-    client, name = cartwheel.Client([*cluster.nodes, f"127.0.0.1:{cluster.port + 1}"]), uuid.uuid4().hex
+    client, name = cartwheel.Client([*cluster.nodes, f"127.0.0.1:{cluster.port + 5}"]), uuid.uuid4().hex
 
     def use(item: str) -> None:
         client.create_bucket_type(name, SETS)

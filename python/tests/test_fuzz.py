@@ -1,5 +1,6 @@
 """Tests what `fuzz` reports about misbehaving applications."""
 
+import os
 import signal
 import ssl
 import subprocess
@@ -44,7 +45,7 @@ def test_a_failure_is_replayed_from_its_file_and_from_its_seed(failure, monkeypa
     first = failure(expects_one_value)
     assert first.visits == 3
     assert "notes: saw 2" in str(first) and "writes line\\n" in str(first)
-    assert f"CARTWHEEL_REPLAY={first.file}" in str(first)
+    assert f"{os.path.basename(first.file)} " in str(first).split("CARTWHEEL_REPLAY=")[1]
     for replay in (first.file, str(first.seed)):
         monkeypatch.setenv("CARTWHEEL_REPLAY", replay)
         assert failure(expects_one_value).trace_digest == first.trace_digest

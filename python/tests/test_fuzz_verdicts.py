@@ -200,8 +200,17 @@ def test_why_reports_a_retried_increment(why):
 
 
 def test_why_admits_that_it_cannot_tell(why):
-    def check(self, v):
-        assert read(v, "carts") == {-1}
+    class Confused(cartwheel.App):
+        has_visited = False
 
-    text = why(app_of(lambda v: add(v, "carts"), check=check))
+        @cartwheel.visit
+        def go(self, v):
+            self.has_visited = True
+            add(v, "carts")
+
+        def check(self, v):
+            read(v, "carts")
+            assert not self.has_visited
+
+    text = why(Confused)
     assert "cannot tell" in text and "carts/k" not in text

@@ -171,7 +171,7 @@ impl Gateway<'_> {
         }
     }
 
-    /// Replaces `input` with a timeout if it is an acknowledgement that its visit loses.
+    /// Replaces `input` with a failure if it is an acknowledgement that its visit loses.
     pub(super) fn lose_response(
         &mut self,
         cluster: &Cluster<'_, '_>,
@@ -186,6 +186,12 @@ impl Gateway<'_> {
                 ..
             }) = self.requests.get(&ticket)
         {
+            // A program with a client of its own may retry only what has got no response at all.
+            if self.definition.is_command {
+                story.note(cluster.now_ns(), *client, || "LOSES the response".into());
+                return AppInput::Executed(ticket, Err(AttemptFailure::Disconnected));
+            }
+
             self.faults.on_lost_response(*client, key);
             story.note(cluster.now_ns(), *client, || {
                 "LOSES the response, and the retries".into()

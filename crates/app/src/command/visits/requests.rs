@@ -168,7 +168,9 @@ impl Visits<'_> {
             let is_sender = sender.visit == Some(*id);
             if is_sender {
                 visit.has_reply = true;
-                visit.has_lost_response = is_lost;
+                // A later response to a parallel request does not show that the program has coped with a loss.
+                let is_parallel = self.habits.out_of_step.get().is_some();
+                visit.has_lost_response = is_lost || (visit.has_lost_response && is_parallel);
             }
             visit.has_failed_request |= is_failure && (is_sender || affects_all);
         }
