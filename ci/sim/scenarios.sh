@@ -21,7 +21,7 @@ cat "$work/out"
 [ "$(digest 42)" = "$(digest 42)" ] || { echo "the same seed gave two digests"; exit 1; }
 [ "$(digest 42)" != "$(digest 43)" ] || { echo "two seeds gave one digest"; exit 1; }
 expect 0 "$cartwheel" sim run sim-scenarios/shopping-cart-lww.toml --seed 42
-tr -s '\n ' ' ' <"$work/out" | grep 'discarded .*last-write-wins' >/dev/null || { echo "no lost write was explained"; exit 1; }
+tr -s '\n ' ' ' <"$work/out" | grep 'discarded .*last_write_wins' >/dev/null || { echo "no lost write was explained"; exit 1; }
 
 expect 0 "$cartwheel" sim run sim-scenarios/tests/faults/listings.toml --seed 42
 

@@ -90,7 +90,7 @@ def test_riak_defaults_lose_concurrent_writes():
 def test_why_explains_a_key_that_a_listing_or_query_lacks():
     assert "The write has not taken effect" in fuzz("log faulty", 1, shrink="10s")
     report = fuzz("rank", 1, shrink="10s")
-    assert "from `0` to `100`" in report and "indexed under `-7`, which is outside the range" in report
+    assert "from `0` to `100`" in report and "indexed under `-7`, which is outside the query's range" in report
 
 
 @pytest.mark.parametrize(("visit", "fault", "assertion"), MISTAKES)

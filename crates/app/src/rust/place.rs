@@ -29,6 +29,10 @@ pub fn of_callers() -> Vec<String> {
             .and_then(|line| Some(line["at ".len()..].rsplit_once(':')?.0));
 
         let function = plain_name(function);
+        // The simulator polls the visits, so it and its callers await no request.
+        if function.trim_start_matches('<').starts_with("cartwheel_sim::") {
+            break;
+        }
         if function.contains("::") && !is_library(function, file) {
             let place = file.unwrap_or(function);
             places.push(place.trim_start_matches("./").to_owned());

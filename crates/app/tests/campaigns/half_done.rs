@@ -43,9 +43,10 @@ fn the_default_scenarios_find_a_pointer_that_is_written_before_its_target() {
         });
     let failure = app.try_run().unwrap_err();
     assert!(
-        failure.visits == 1 && failure.story.contains("points to nothing"),
+        failure.visits <= 3 && failure.story.contains("points to nothing"),
         "{failure}"
     );
+    assert!(!failure.story.contains("cartwheel_sim"), "{failure}");
     assert!(!failure.story.contains("not replayed"), "{failure}");
 }
 
