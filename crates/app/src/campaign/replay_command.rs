@@ -22,13 +22,16 @@ pub fn text(settings: &Settings, replay: &Path) -> String {
 
 /// Returns an absolute `path` as seen from the directory in which the command starts.
 pub fn relative(settings: &Settings, path: &Path) -> PathBuf {
+    if path.is_relative() {
+        return path.into();
+    }
+
     let start = settings
         .directory
         .clone()
         .or_else(|| std::env::current_dir().ok());
-    let relative = start.and_then(|start| pathdiff::diff_paths(path, start));
-    relative
-        .filter(|_| path.is_absolute())
+    start
+        .and_then(|start| pathdiff::diff_paths(path, start))
         .unwrap_or_else(|| path.into())
 }
 
@@ -46,7 +49,10 @@ pub fn locate(settings: &Settings, file: PathBuf) -> PathBuf {
 /// Replaces a word that is an absolute path with the name under which `PATH` has it, or with a relative path.
 fn portable(settings: &Settings, word: &str) -> String {
     let path = Path::new(word);
-    let Some(name) = path.file_name().filter(|_| path.is_absolute() && path.exists()) else {
+    if path.is_relative() || !path.exists() {
+        return word.into();
+    }
+    let Some(name) = path.file_name() else {
         return word.into();
     };
 
