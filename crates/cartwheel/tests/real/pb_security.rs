@@ -154,11 +154,15 @@ fn wrong_passwords_and_early_requests_end_the_connection() {
     assert!(client.has_hung_up());
     for logged in [
         "wrong password for user \"alice\"",
-        "unknown user \"mallory\"",
+        "unknown user name",
         "user \"bob\" needs a certificate, but sent none",
     ] {
         node.wait_until_logged(logged);
     }
+    assert!(
+        !node.log().contains("mallory"),
+        "an unknown name may be a password"
+    );
 
     // An attacker between a client and the node could insert requests before TLS starts. The node must not
     // execute them.

@@ -126,7 +126,7 @@ fn assert_refusals_are_explained(node: &Node, https: SocketAddr, anybody: &Clien
             path,
             Some("mallory:milk"),
             401,
-            "unknown user \"mallory\"",
+            "unknown user name",
         ),
         (
             anybody,

@@ -89,8 +89,9 @@ pub(crate) enum DenialReason {
     TooManyChecks,
     #[error("this node has not received the cluster's users yet")]
     UsersAwaited,
-    #[error("unknown user {user:?}")]
-    UnknownUser { user: String },
+    /// The name is not logged, because it may be a password that was typed in its place.
+    #[error("unknown user name")]
+    UnknownUser,
     #[error("no source admits user {user:?} from {address}")]
     NoSource { user: String, address: IpAddr },
     #[error("user {user:?} needs a certificate, but sent none")]
@@ -646,9 +647,7 @@ fn user_with_password<'a>(
     origin: &Origin,
     name: &str,
 ) -> Result<Option<&'a User>, DenialReason> {
-    let user = policy.users.get(name).ok_or_else(|| DenialReason::UnknownUser {
-        user: name.to_owned(),
-    })?;
+    let user = policy.users.get(name).ok_or(DenialReason::UnknownUser)?;
 
     let Origin { address, proof } = origin;
     match policy.method(name, *address) {

@@ -105,7 +105,7 @@ async fn the_log_gives_the_reason_for_each_failed_authentication() {
             401,
             "wrong password for user \"alice\"",
         ),
-        (&local, Some("mallory:milk"), 401, "unknown user \"mallory\""),
+        (&local, Some("mallory:milk"), 401, "unknown user name"),
         (
             &local,
             Some("bob:milk"),
