@@ -7,13 +7,26 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use prost_build::{Config, Module};
-use protox::prost_reflect::prost_types::field_descriptor_proto::Label;
+use protox::prost_reflect::prost_types::DescriptorProto;
+use protox::prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
 const CRATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/server");
 /// Pairs of a .proto directory and its output directory.
 const DIRECTORIES: [(&str, &str); 2] = [
     ("wire/proto", "wire/src/proto/generated"),
     ("riak/proto", "riak/src/pb/generated"),
+];
+/// The messages that every request needs. They have no types, because `crates/server/wire` reads and writes their
+/// fields directly.
+const DIRECT: [&str; 8] = [
+    ".cartwheel.Envelope",
+    ".cartwheel.Read",
+    ".cartwheel.ReadReply",
+    ".cartwheel.Replica",
+    ".cartwheel.Version",
+    ".cartwheel.VersionList",
+    ".cartwheel.Write",
+    ".cartwheel.WriteReply",
 ];
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -33,7 +46,10 @@ fn main() -> Result<()> {
 
 /// Returns the path and the code of one Rust file for each .proto file.
 fn generate(protos: &str, target: &str) -> Result<BTreeMap<PathBuf, String>> {
-    let protos = protox::compile(files(protos, "proto")?, [Path::new(CRATES).join(protos)])?.file;
+    let mut protos = protox::compile(files(protos, "proto")?, [Path::new(CRATES).join(protos)])?.file;
+    for message in protos.iter_mut().flat_map(|file| &mut file.message_type) {
+        embed_as_bytes(message);
+    }
     let own = || protos.iter().filter(|file| file.package() != "google.protobuf");
 
     let mut config = Config::new();
@@ -41,6 +57,11 @@ fn generate(protos: &str, target: &str) -> Result<BTreeMap<PathBuf, String>> {
     config.bytes(["."]);
     for message in own().flat_map(|file| &file.message_type) {
         let name = message.name();
+        if DIRECT.contains(&format!(".cartwheel.{name}").as_str()) {
+            config.extern_path(format!(".cartwheel.{name}"), "()");
+            continue;
+        }
+
         // Generated code cannot limit a list's length while decoding, so these messages have handwritten
         // types.
         let numbers: &[i32] = match name {
@@ -72,6 +93,17 @@ fn generate(protos: &str, target: &str) -> Result<BTreeMap<PathBuf, String>> {
         )
     };
     Ok(own().map(|file| output(file.name())).collect())
+}
+
+/// Turns the fields that have a [`DIRECT`] message into fields of bytes, which look the same on the wire.
+fn embed_as_bytes(message: &mut DescriptorProto) {
+    for field in &mut message.field {
+        if DIRECT.contains(&field.type_name()) {
+            field.set_type(Type::Bytes);
+            field.type_name = None;
+            field.proto3_optional = Some(field.oneof_index.is_none());
+        }
+    }
 }
 
 fn files(directory: &str, extension: &str) -> Result<Vec<PathBuf>> {

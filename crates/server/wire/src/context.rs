@@ -39,18 +39,24 @@ pub fn encode_context(context: &Context) -> Bytes {
 
 /// Encodes a context of any length in format 1.
 pub fn encode_plain_context(Context(vector): &Context) -> Bytes {
-    with_header(PLAIN, &proto::VersionVector::from(vector).encode_to_vec())
+    let vector = proto::VersionVector::from(vector);
+    with_header(PLAIN, vector.encoded_len(), |out| vector.encode_raw(out))
 }
 
 /// Encodes a context of any length in format 2.
 pub fn encode_packed_context(Context(vector): &Context) -> Bytes {
-    with_header(PACKED, &packed::encode(vector))
+    let body = packed::encode(vector);
+    with_header(PACKED, body.len(), |out| out.extend_from_slice(&body))
 }
 
-fn with_header(format: u8, body: &[u8]) -> Bytes {
-    [&[format][..], &checksum(format, body).to_le_bytes(), body]
-        .concat()
-        .into()
+fn with_header(format: u8, body_bytes: usize, put_body: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + body_bytes);
+    bytes.extend([format; HEADER_BYTES]);
+    put_body(&mut bytes);
+
+    let checksum = checksum(format, &bytes[HEADER_BYTES..]);
+    bytes[1..HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
+    bytes.into()
 }
 
 /// Decodes a context in either format.

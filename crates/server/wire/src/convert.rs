@@ -6,13 +6,13 @@
 mod cluster;
 pub mod common;
 mod context_time;
-mod datatype;
+pub mod datatype;
 mod delta;
 mod forward;
 mod input;
 mod listing;
 mod message;
-mod record;
+pub mod record;
 pub mod stamp;
 mod startup;
 
@@ -37,7 +37,7 @@ pub fn required<P, T: TryFrom<P, Error = DecodeError>>(field: &'static str, valu
     present(field, value)?.try_into()
 }
 
-fn optional<P, T: TryFrom<P, Error = DecodeError>>(value: Option<P>) -> Result<Option<T>> {
+pub fn optional<P, T: TryFrom<P, Error = DecodeError>>(value: Option<P>) -> Result<Option<T>> {
     value.map(T::try_from).transpose()
 }
 
@@ -115,7 +115,7 @@ fn from_code<T: Copy>(what: &'static str, codes: &Codes<T, impl Copy + Into<i32>
         .ok_or(unknown_code(what, code))
 }
 
-fn unknown_code(what: &'static str, code: i32) -> DecodeError {
+pub fn unknown_code(what: &'static str, code: i32) -> DecodeError {
     DecodeError::UnknownCode {
         what,
         code: code.cast_unsigned(),
@@ -132,11 +132,11 @@ fn decode_nodes(ids: Vec<u64>) -> Result<Vec<NodeId>> {
 }
 
 /// Splits a number into its high and low halves, in that order.
-fn to_halves(number: u128) -> (u64, u64) {
+pub fn to_halves(number: u128) -> (u64, u64) {
     ((number >> 64) as u64, number as u64)
 }
 
-fn from_halves(high: u64, low: u64) -> u128 {
+pub fn from_halves(high: u64, low: u64) -> u128 {
     u128::from(high) << 64 | u128::from(low)
 }
 

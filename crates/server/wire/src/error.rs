@@ -6,6 +6,8 @@ pub enum DecodeError {
     /// The bytes are not a protobuf message, or a known field has the wrong type.
     #[error("malformed: {0}")]
     Malformed(#[from] prost::DecodeError),
+    #[error("malformed: a field is longer than its message")]
+    Truncated,
     #[error("too many {what}: the limit is {max}")]
     TooMany {
         /// What exceeds the limit, including its unit.

@@ -13,7 +13,8 @@ use prost::encoding::{fixed64, message, uint64};
 
 use crate::convert::stamp::join_dot_and_stamp;
 use crate::error::DecodeError;
-use crate::proto::{self, ClientRequest, client_request, input, put, tags, version};
+use crate::proto::{self, ClientRequest, client_request, input, put, tags};
+use crate::siblings::{plain_value, put_version};
 use crate::split_message::SplitMessage;
 
 /// Encodes an input, copying its values. [`put_input`] avoids the copies.
@@ -79,16 +80,11 @@ enum Source {
 
 fn put_siblings(out: &mut SplitMessage, siblings: &Siblings, source: Source) {
     for version in siblings.versions() {
-        let mut fields = proto::Version::from(version);
-        let data = fields
-            .value
-            .take_if(|value| matches!(value, version::Value::Data(_)));
-
         out.put_field(tags::LIST_ITEMS, |out| {
-            fields.encode_raw(&mut out.bytes);
-            if let Some(version::Value::Data(data)) = data {
+            put_version(&mut out.bytes, version, None);
+            if let Some(data) = plain_value(version) {
                 let stored_as = (source == Source::Store).then_some(version.dot);
-                out.put_value(tags::VERSION_DATA, data, stored_as);
+                out.put_value(tags::VERSION_DATA, data.clone(), stored_as);
             }
         });
     }

@@ -22,6 +22,7 @@ mod convert;
 mod datatype;
 mod delta;
 mod error;
+mod fields;
 mod index;
 mod input;
 mod key;
@@ -30,6 +31,7 @@ pub mod limits;
 mod message;
 mod proto;
 mod record;
+mod siblings;
 mod split_message;
 
 pub use cluster::{decode_cluster, encode_cluster};
@@ -41,6 +43,7 @@ pub use delta::{
     has_large_value, is_delta,
 };
 pub use error::{DecodeError, EncodeError};
+pub use fields::Buffer;
 pub use index::{decode_index_key, encode_index_key, index_entry_bytes, index_key_fits, index_prefix};
 pub use input::{
     decode_boot, decode_config, decode_input, encode_boot, encode_config, encode_input, put_input,

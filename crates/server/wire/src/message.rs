@@ -1,14 +1,16 @@
 //! The encoding of messages between nodes.
 
+mod replica;
+
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::message::Message;
-use prost::Message as _;
-use prost::encoding::{WireType, encode_key, encode_varint};
+use cartwheel_core::message::{Message, ReplicaMessage};
+use prost::encoding::{WireType, encode_key, encode_varint, message};
 
 use crate::error::{DecodeError, check_limit};
-use crate::limits::MESSAGE_BYTES_MAX;
-use crate::proto::envelope::Conversation;
-use crate::proto::{Envelope, VersionList, forward, forwarded_put, read_reply, replica, tags, version};
+use crate::fields::{Buffer, Choice, Fields, put_slice};
+use crate::limits::{MESSAGE_BYTES_MAX, SWIM_BYTES_MAX};
+use crate::proto::{self, forward, forwarded_put, tags};
+use crate::siblings::{plain_value, put_version};
 
 // The possible values of `LastValue::path`.
 const WRITE_PATH: &[u32] = &[
@@ -31,13 +33,32 @@ const FORWARDED_PUT_PATH: &[u32] = &[tags::ENVELOPE_FORWARD, tags::FORWARD_REQUE
 /// [`encode_record`](crate::encode_record)) never are, and neither are those that carry a client request
 /// below this size.
 pub fn encode_message(message: &Message) -> Bytes {
-    Envelope::from(message).encode_to_vec().into()
+    let mut bytes = Vec::new();
+    put_message(&mut bytes, message);
+    bytes.into()
 }
 
 /// Appends the same bytes as [`encode_message`] to `out`.
-pub fn put_message(out: &mut BytesMut, message: &Message) {
-    // This cannot fail, because the buffer grows as needed.
-    _ = Envelope::from(message).encode(out);
+pub fn put_message(out: &mut impl Buffer, message: &Message) {
+    match message {
+        Message::Replica(body) => replica::put(out, body, replica::versions_of(body)),
+        Message::Forward(body) => message::encode(tags::ENVELOPE_FORWARD, &proto::Forward::from(body), out),
+        Message::Liveness(body) => {
+            message::encode(tags::ENVELOPE_LIVENESS, &proto::Liveness::from(body), out);
+        }
+        Message::AntiEntropy(body) => {
+            message::encode(tags::ENVELOPE_ANTI_ENTROPY, &proto::AntiEntropy::from(body), out);
+        }
+        Message::Membership(body) => {
+            message::encode(tags::ENVELOPE_MEMBERSHIP, &proto::Membership::from(body), out);
+        }
+        Message::Reap(body) => message::encode(tags::ENVELOPE_REAP, &proto::Reap::from(body), out),
+        Message::Swim(payload) => put_slice(out, tags::ENVELOPE_SWIM, payload),
+        Message::Listing(body) => message::encode(tags::ENVELOPE_LISTING, &proto::Listing::from(body), out),
+        Message::Report(body) => message::encode(tags::ENVELOPE_LEASE, &proto::Lease::from(body), out),
+        Message::Link(body) => message::encode(tags::ENVELOPE_LINK, &proto::Link::from(body), out),
+        Message::Dots(body) => message::encode(tags::ENVELOPE_DOTS, &proto::CopyCheck::from(body), out),
+    }
 }
 
 /// Appends an encoding of `message` to `out`, except for its tail, which is returned.
@@ -45,10 +66,14 @@ pub fn put_message(out: &mut BytesMut, message: &Message) {
 /// The tail is the message's last plain value, if it has one. It is not copied, so the transfers to all peers
 /// and the flight recorder share the buffer in which the client's request arrived.
 pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
-    let mut envelope = Envelope::from(message);
-    let last = take_last_value(&mut envelope);
-    _ = envelope.encode(out);
-
+    let last = match message {
+        Message::Replica(body) => put_replica_head(out, body),
+        Message::Forward(body) => put_forward_head(out, body.into()),
+        _ => {
+            put_message(out, message);
+            None
+        }
+    };
     let Some(LastValue {
         path,
         mut fields,
@@ -81,53 +106,49 @@ struct LastValue {
     data: Bytes,
 }
 
-/// Removes the last value from a write, a read reply or a forwarded put, if it is a plain value.
-fn take_last_value(envelope: &mut Envelope) -> Option<LastValue> {
-    match envelope.conversation.as_mut()? {
-        Conversation::Replica(replica) => match replica.body.as_mut()? {
-            replica::Body::Write(write) => take_last_version(write.siblings.as_mut()?, WRITE_PATH),
-            replica::Body::ReadReply(reply) => match reply.result.as_mut()? {
-                read_reply::Result::Siblings(versions) => take_last_version(versions, READ_REPLY_PATH),
-                read_reply::Result::Error(_) => None,
-            },
-            _ => None,
-        },
-        Conversation::Forward(message) => {
-            let forward::Body::Request(put) = message.body.as_mut()? else {
-                return None;
-            };
-            let plain = put
-                .value
-                .take_if(|value| matches!(value, forwarded_put::Value::Data(_)));
-            let Some(forwarded_put::Value::Data(data)) = plain else {
-                return None;
-            };
+/// Leaves out the last version if its value is plain. All of it goes, because protobuf appends the items of a
+/// list instead of merging them.
+fn put_replica_head(out: &mut BytesMut, message: &ReplicaMessage) -> Option<LastValue> {
+    let versions = replica::versions_of(message);
+    let Some((last, others)) = versions
+        .split_last()
+        .filter(|(last, _)| plain_value(last).is_some())
+    else {
+        replica::put(out, message, versions);
+        return None;
+    };
+    replica::put(out, message, others);
 
-            Some(LastValue {
-                path: FORWARDED_PUT_PATH,
-                fields: Vec::new(),
-                tag: tags::FORWARDED_PUT_DATA,
-                data,
-            })
-        }
-        _ => None,
-    }
+    let mut fields = Vec::new();
+    put_version(&mut fields, last, None);
+    Some(LastValue {
+        path: match message {
+            ReplicaMessage::Write { .. } => WRITE_PATH,
+            _ => READ_REPLY_PATH,
+        },
+        fields,
+        tag: tags::VERSION_DATA,
+        data: plain_value(last)?.clone(),
+    })
 }
 
-/// Removes the last version if its value is plain. All of it goes, because protobuf appends the items of a
-/// list instead of merging them.
-fn take_last_version(versions: &mut VersionList, path: &'static [u32]) -> Option<LastValue> {
-    let mut last = versions
-        .items
-        .pop_if(|last| matches!(last.value, Some(version::Value::Data(_))))?;
-    let Some(version::Value::Data(data)) = last.value.take() else {
-        unreachable!("the value is plain")
+/// Leaves out the value of a forwarded put, if it is plain.
+fn put_forward_head(out: &mut BytesMut, mut forward: proto::Forward) -> Option<LastValue> {
+    let plain = match &mut forward.body {
+        Some(forward::Body::Request(put)) => put
+            .value
+            .take_if(|value| matches!(value, forwarded_put::Value::Data(_))),
+        _ => None,
     };
+    message::encode(tags::ENVELOPE_FORWARD, &forward, out);
 
+    let Some(forwarded_put::Value::Data(data)) = plain else {
+        return None;
+    };
     Some(LastValue {
-        path,
-        fields: last.encode_to_vec(),
-        tag: tags::VERSION_DATA,
+        path: FORWARDED_PUT_PATH,
+        fields: Vec::new(),
+        tag: tags::FORWARDED_PUT_DATA,
         data,
     })
 }
@@ -144,7 +165,40 @@ fn field_header(tag: u32, length: usize) -> Vec<u8> {
 /// # Errors
 ///
 /// Fails if `bytes` is not a valid message. The caller must then drop the message, as if it had been lost.
+#[expect(clippy::needless_pass_by_value, reason = "the message keeps the buffer")]
 pub fn decode_message(bytes: Bytes) -> Result<Message, DecodeError> {
     check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
-    Envelope::decode(bytes)?.try_into()
+
+    let mut fields = Fields::of(&bytes);
+    let mut conversation = Choice::default();
+    while let Some(tag) = fields.next_tag()? {
+        match tag {
+            tags::ENVELOPE_REPLICA..=tags::ENVELOPE_DOTS => conversation.read(tag, &mut fields)?,
+            _ => fields.skip(tag)?,
+        }
+    }
+
+    let (tag, body) = conversation.finish("envelope.conversation")?;
+    Ok(match tag {
+        tags::ENVELOPE_REPLICA => Message::Replica(replica::read(body)?),
+        tags::ENVELOPE_FORWARD => Message::Forward(body.decode::<proto::Forward>()?.try_into()?),
+        tags::ENVELOPE_LIVENESS => Message::Liveness(body.decode::<proto::Liveness>()?.try_into()?),
+        tags::ENVELOPE_ANTI_ENTROPY => Message::AntiEntropy(body.decode::<proto::AntiEntropy>()?.try_into()?),
+        tags::ENVELOPE_MEMBERSHIP => Message::Membership(body.decode::<proto::Membership>()?.try_into()?),
+        tags::ENVELOPE_REAP => Message::Reap(body.decode::<proto::Reap>()?.try_into()?),
+        tags::ENVELOPE_SWIM => {
+            let payload = body.into_bytes();
+            check_limit(
+                "bytes of a failure-detection message",
+                payload.len(),
+                SWIM_BYTES_MAX,
+            )?;
+            Message::Swim(payload)
+        }
+        tags::ENVELOPE_LISTING => Message::Listing(body.decode::<proto::Listing>()?.try_into()?),
+        tags::ENVELOPE_LEASE => Message::Report(body.decode::<proto::Lease>()?.try_into()?),
+        tags::ENVELOPE_LINK => Message::Link(body.decode::<proto::Link>()?.try_into()?),
+        tags::ENVELOPE_DOTS => Message::Dots(body.decode::<proto::CopyCheck>()?.try_into()?),
+        _ => unreachable!("only the tags of conversations are read"),
+    })
 }

@@ -11,7 +11,10 @@ use crate::limits::{
     DEFERRED_CONTEXTS_MAX, DEFERRED_REMOVALS_MAX, ELEMENTS_MAX, NODES_MAX, RECORD_BYTES_MAX, SIBLINGS_MAX,
     VECTOR_ENTRIES_MAX,
 };
-use crate::proto;
+use crate::proto::{self, tags};
+use crate::siblings::{put_versions, usual_bytes};
+
+const SPARE_BYTES_MAX: usize = 128;
 
 /// Encodes a record. The store adds the format byte and checksum.
 ///
@@ -39,14 +42,20 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
     }
     check_limit("nodes", record.hints.len(), NODES_MAX)?;
 
-    let record = proto::Record::from(record);
-    let length = record.encoded_len();
-    check_limit("bytes of a record", length, RECORD_BYTES_MAX)?;
-
-    let mut bytes = Vec::with_capacity(header.len() + length);
+    let rest = proto::Record::without_siblings(record);
+    let mut bytes = Vec::with_capacity(header.len() + usual_bytes(versions) + rest.encoded_len());
     bytes.extend_from_slice(header);
-    record.encode_raw(&mut bytes);
-    Ok(bytes)
+    put_versions(&mut bytes, tags::RECORD_SIBLINGS, versions);
+    rest.encode_raw(&mut bytes);
+    check_limit("bytes of a record", bytes.len() - header.len(), RECORD_BYTES_MAX)?;
+
+    // The store keeps the buffer in memory, and only counts its length.
+    let has_grown = bytes.capacity() > bytes.len() + SPARE_BYTES_MAX;
+    Ok(if has_grown {
+        bytes.as_slice().to_vec()
+    } else {
+        bytes
+    })
 }
 
 /// Returns the number of bytes that follow the siblings in an encoded record. The last sibling's value ends

@@ -11,9 +11,20 @@ use crate::error::DecodeError;
 use crate::key::check_parts;
 use crate::proto;
 
+/// Returns the bucket type of `key`, unless it is the default one, which is not encoded.
+pub fn explicit_type(key: &Key) -> Option<&[u8]> {
+    Some(key.bucket_type()).filter(|name| *name != Key::DEFAULT_TYPE)
+}
+
+pub fn key_from_names(bucket_type: Option<&[u8]>, bucket: &[u8], key: &[u8]) -> Result<Key> {
+    let bucket_type = bucket_type.unwrap_or(Key::DEFAULT_TYPE);
+    check_parts([bucket_type, bucket, key])?;
+    Ok(Key::typed(bucket_type, bucket, key))
+}
+
 impl From<&Key> for proto::Key {
     fn from(key: &Key) -> Self {
-        let bucket_type = (key.bucket_type() != Key::DEFAULT_TYPE).then(|| key.bucket_type());
+        let bucket_type = explicit_type(key);
         // Sharing one buffer between all names saves allocations.
         let mut names = Bytes::from([bucket_type.unwrap_or_default(), key.bucket(), key.key()].concat());
         let bucket_type = bucket_type.map(|name| names.split_to(name.len()));
@@ -33,10 +44,7 @@ impl TryFrom<proto::Key> for Key {
             bucket,
             key,
         } = key;
-
-        let bucket_type = bucket_type.as_deref().unwrap_or(Self::DEFAULT_TYPE);
-        check_parts([bucket_type, &bucket, &key])?;
-        Ok(Self::typed(bucket_type, &bucket, &key))
+        key_from_names(bucket_type.as_deref(), &bucket, &key)
     }
 }
 

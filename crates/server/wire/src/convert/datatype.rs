@@ -12,7 +12,7 @@ use cartwheel_core::datatype::{
 };
 use cartwheel_core::version::{Actor, Dot, VersionVector};
 
-pub(super) use self::counter::encode_removed;
+pub use self::counter::encode_removed;
 use super::{
     Result, checked_items, choice, codes, decode_all, decode_list, encode_all, from_code, optional,
     out_of_range, present, required, to_code,

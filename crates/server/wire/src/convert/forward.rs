@@ -16,6 +16,7 @@ use crate::error::DecodeError;
 use crate::proto::client_error::Kind;
 use crate::proto::forward::Body;
 use crate::proto::{self, forward_reply, forwarded_put};
+use crate::siblings::{encode_siblings, required_siblings};
 
 const OVERLOAD_CAUSES: &Codes<Overload, proto::OverloadCause> = &[
     (Overload::Requests, proto::OverloadCause::Requests),
@@ -244,7 +245,7 @@ impl From<&Answer> for proto::Answer {
         } = answer;
 
         Self {
-            siblings: Some(siblings.into()),
+            siblings: Some(encode_siblings(siblings)),
             dot: dot.as_ref().map(Into::into),
             seen: seen.as_ref().map(Into::into),
             by: encode_nodes(by),
@@ -262,7 +263,7 @@ impl TryFrom<proto::Answer> for Answer {
             by,
         } = answer;
 
-        let siblings = required("answer.siblings", siblings)?;
+        let siblings = required_siblings("answer.siblings", siblings)?;
         Ok(Self {
             siblings,
             dot: optional(dot)?,

@@ -16,11 +16,13 @@ use cartwheel_core::{
 
 use self::fixed_expiry::{take_fixed_expiry, with_fixed_expiry};
 use super::common::{decode_quorum, encode_quorum, optional_quorum};
-use super::{Result, choice, from_halves, narrow_optional, optional, required, to_halves, to_nanos};
+use super::{Result, choice, from_halves, narrow_optional, optional, present, required, to_halves, to_nanos};
 use crate::error::DecodeError;
+use crate::message::{decode_message, encode_message};
 use crate::proto::client_request::Op;
 use crate::proto::input::Kind;
 use crate::proto::{self, condition, put};
+use crate::siblings::{encode_siblings, required_siblings};
 
 impl From<&Input> for proto::Input {
     fn from(input: &Input) -> Self {
@@ -41,7 +43,7 @@ impl From<&Input> for proto::Input {
             },
             Input::Peer { from, message } => Kind::Peer(proto::Peer {
                 from: from.0,
-                message: Some(message.into()),
+                message: Some(encode_message(message)),
             }),
             Input::Storage(completion) => Kind::Storage(completion.into()),
             Input::Timeout => Kind::Timeout(()),
@@ -79,7 +81,7 @@ impl TryFrom<proto::Input> for Input {
             }
             Kind::Peer(proto::Peer { from, message }) => Input::Peer {
                 from: NodeId(from),
-                message: required("peer.message", message)?,
+                message: decode_message(present("peer.message", message)?)?,
             },
             Kind::Storage(completion) => Input::Storage(completion.try_into()?),
             Kind::Timeout(()) => Input::Timeout,
@@ -190,7 +192,7 @@ impl From<&ClientOp> for Op {
                 })
             }
             ClientOp::Merge { siblings, options } => Self::Merge(proto::Merge {
-                siblings: Some(siblings.into()),
+                siblings: Some(encode_siblings(siblings)),
                 options: Some(options.into()),
             }),
         }
@@ -229,7 +231,7 @@ impl TryFrom<Op> for ClientOp {
                 Self::Update { op, context, options }
             }
             Op::Merge(proto::Merge { siblings, options }) => Self::Merge {
-                siblings: required("merge.siblings", siblings)?,
+                siblings: required_siblings("merge.siblings", siblings)?,
                 options: required("merge.options", options)?,
             },
         })

@@ -6,71 +6,21 @@ use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
-    AntiEntropyMessage, DotsMessage, LinkMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
-    ReplicaError, ReplicaMessage, ReportMessage,
+    AntiEntropyMessage, DotsMessage, LinkMessage, LivenessMessage, MembershipMessage, ReapMessage,
+    ReportMessage,
 };
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::StorageError;
-use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Digest;
 use prost::Message as _;
 
 use super::{
     Result, checked_items, choice, decode_all, decode_list, encode_all, from_halves, narrow, out_of_range,
-    present, required, to_halves, to_nanos, unknown_code,
+    present, required, to_halves, to_nanos,
 };
 use crate::cluster::decode_cluster;
 use crate::error::{DecodeError, check_limit};
-use crate::limits::{KEYS_PER_STEP_MAX, NODES_MAX, OPS_IN_TRANSIT_MAX, SWIM_BYTES_MAX};
-use crate::proto::envelope::Conversation;
-use crate::proto::{self, read_reply, write_reply};
-
-impl From<&Message> for proto::Envelope {
-    fn from(message: &Message) -> Self {
-        let conversation = match message {
-            Message::Replica(message) => Conversation::Replica(message.into()),
-            Message::Forward(message) => Conversation::Forward(message.into()),
-            Message::Liveness(message) => Conversation::Liveness(message.into()),
-            Message::AntiEntropy(message) => Conversation::AntiEntropy(message.into()),
-            Message::Membership(message) => Conversation::Membership(message.into()),
-            Message::Reap(message) => Conversation::Reap(message.into()),
-            Message::Listing(message) => Conversation::Listing(message.into()),
-            Message::Dots(message) => Conversation::Dots(message.into()),
-            Message::Report(message) => Conversation::Lease(message.into()),
-            Message::Link(message) => Conversation::Link(message.into()),
-            Message::Swim(payload) => Conversation::Swim(payload.clone()),
-        };
-        Self {
-            conversation: Some(conversation),
-        }
-    }
-}
-
-impl TryFrom<proto::Envelope> for Message {
-    type Error = DecodeError;
-    fn try_from(proto::Envelope { conversation }: proto::Envelope) -> Result<Self> {
-        Ok(match choice("envelope.conversation", conversation)? {
-            Conversation::Replica(message) => Self::Replica(message.try_into()?),
-            Conversation::Forward(message) => Self::Forward(message.try_into()?),
-            Conversation::Liveness(message) => Self::Liveness(message.try_into()?),
-            Conversation::AntiEntropy(message) => Self::AntiEntropy(message.try_into()?),
-            Conversation::Membership(message) => Self::Membership(message.try_into()?),
-            Conversation::Reap(message) => Self::Reap(message.try_into()?),
-            Conversation::Listing(message) => Self::Listing(message.try_into()?),
-            Conversation::Dots(message) => Self::Dots(message.try_into()?),
-            Conversation::Lease(message) => Self::Report(message.try_into()?),
-            Conversation::Link(message) => Self::Link(message.try_into()?),
-            Conversation::Swim(payload) => {
-                check_limit(
-                    "bytes of a failure-detection message",
-                    payload.len(),
-                    SWIM_BYTES_MAX,
-                )?;
-                Self::Swim(payload)
-            }
-        })
-    }
-}
+use crate::limits::{KEYS_PER_STEP_MAX, NODES_MAX, OPS_IN_TRANSIT_MAX};
+use crate::proto;
 
 impl From<&LinkMessage> for proto::Link {
     fn from(message: &LinkMessage) -> Self {
@@ -206,204 +156,14 @@ impl TryFrom<proto::Lease> for ReportMessage {
     }
 }
 
-impl From<&ReplicaMessage> for proto::Replica {
-    fn from(message: &ReplicaMessage) -> Self {
-        use proto::replica::Body;
-
-        let write_reply = |result| Body::WriteReply(proto::WriteReply { result: Some(result) });
-        let (op, body) = match message {
-            ReplicaMessage::Read { op, key } => (op, Body::Read(encode_read(key, None))),
-            ReplicaMessage::ReadDigest {
-                op,
-                key,
-                digest_reply_bytes_min,
-            } => (op, Body::Read(encode_read(key, Some(*digest_reply_bytes_min)))),
-            ReplicaMessage::ReadReply {
-                op,
-                result,
-                is_behind,
-            } => {
-                let result = match result {
-                    Ok(siblings) => read_reply::Result::Siblings(siblings.into()),
-                    Err(error) => read_reply::Result::Error(encode_error(*error)),
-                };
-                let reply = proto::ReadReply {
-                    result: Some(result),
-                    is_behind: *is_behind,
-                };
-                (op, Body::ReadReply(reply))
-            }
-            ReplicaMessage::DigestReply { op, digest } => {
-                let (high, low) = to_halves(digest.0);
-                (op, Body::DigestReply(proto::Digest { high, low }))
-            }
-            ReplicaMessage::Write {
-                op,
-                key,
-                siblings,
-                hint_home: hint,
-                fence,
-                put_at,
-            } => {
-                let write = proto::Write {
-                    key: Some(key.into()),
-                    siblings: Some(siblings.into()),
-                    hint: hint.map(|home| home.0),
-                    fence: *fence,
-                    put_at: put_at.map(|time| time.0),
-                };
-                (op, Body::Write(write))
-            }
-            ReplicaMessage::Confirm { op, key, digest } => {
-                (op, Body::Confirm(encode_named_key(key, *digest)))
-            }
-            ReplicaMessage::Held { op, mark } => (op, write_reply(write_reply::Result::Held(mark.into()))),
-            ReplicaMessage::WriteReply { op, result } => {
-                let result = match *result {
-                    Ok(()) => write_reply::Result::Held(proto::StoreMark::default()),
-                    Err(ReplicaError::Fenced(fence)) => write_reply::Result::Fenced(fence),
-                    Err(error) => write_reply::Result::Error(encode_error(error)),
-                };
-                (op, write_reply(result))
-            }
-        };
-
-        Self {
-            op: op.0,
-            body: Some(body),
-        }
-    }
-}
-
-impl TryFrom<proto::Replica> for ReplicaMessage {
-    type Error = DecodeError;
-    fn try_from(proto::Replica { op, body }: proto::Replica) -> Result<Self> {
-        use proto::replica::Body;
-
-        let op = OpId(op);
-        Ok(match choice("replica.body", body)? {
-            Body::Read(proto::Read {
-                bucket_type,
-                bucket,
-                key,
-                digest_reply_bytes_min,
-            }) => {
-                let key = proto::Key {
-                    bucket_type,
-                    bucket,
-                    key,
-                }
-                .try_into()?;
-                match digest_reply_bytes_min {
-                    None => Self::Read { op, key },
-                    Some(digest_reply_bytes_min) => Self::ReadDigest {
-                        op,
-                        key,
-                        digest_reply_bytes_min,
-                    },
-                }
-            }
-            Body::ReadReply(proto::ReadReply { result, is_behind }) => {
-                let result = match choice("read_reply.result", result)? {
-                    read_reply::Result::Siblings(siblings) => Ok(siblings.try_into()?),
-                    read_reply::Result::Error(code) => Err(decode_error(code)?),
-                };
-                Self::ReadReply {
-                    op,
-                    result,
-                    is_behind,
-                }
-            }
-            Body::DigestReply(proto::Digest { high, low }) => Self::DigestReply {
-                op,
-                digest: Digest(from_halves(high, low)),
-            },
-            Body::Write(proto::Write {
-                key,
-                siblings,
-                hint,
-                fence,
-                put_at,
-            }) => Self::Write {
-                op,
-                key: required("write.key", key)?,
-                siblings: required("write.siblings", siblings)?,
-                hint_home: hint.map(NodeId),
-                fence,
-                put_at: put_at.map(WallTime),
-            },
-            Body::Confirm(named) => {
-                let (key, digest) = named.try_into()?;
-                Self::Confirm { op, key, digest }
-            }
-            Body::WriteReply(proto::WriteReply { result }) => match choice("write_reply.result", result)? {
-                // A success without a mark is encoded with a mark of all zeros. Real boots count from 1.
-                write_reply::Result::Held(mark) if mark.boot == 0 => Self::WriteReply { op, result: Ok(()) },
-                write_reply::Result::Held(mark) => Self::Held {
-                    op,
-                    mark: mark.into(),
-                },
-                write_reply::Result::Fenced(fence) => Self::WriteReply {
-                    op,
-                    result: Err(ReplicaError::Fenced(fence)),
-                },
-                write_reply::Result::Error(code) => Self::WriteReply {
-                    op,
-                    result: Err(decode_error(code)?),
-                },
-            },
-        })
-    }
-}
-
-fn encode_read(key: &Key, digest_reply_bytes_min: Option<u64>) -> proto::Read {
-    let proto::Key {
-        bucket_type,
-        bucket,
-        key,
-    } = key.into();
-    proto::Read {
-        bucket_type,
-        bucket,
-        key,
-        digest_reply_bytes_min,
-    }
-}
-
-fn encode_error(error: ReplicaError) -> i32 {
-    i32::from(match error {
-        // Only writes are fenced, and their replies have a field for it.
-        ReplicaError::Overloaded | ReplicaError::Fenced(_) => proto::ReplicaError::Overloaded,
-        ReplicaError::Storage(StorageError::Failed) => proto::ReplicaError::StorageFailed,
-        ReplicaError::Storage(StorageError::Corrupt) => proto::ReplicaError::Corrupt,
-        ReplicaError::Recovering => proto::ReplicaError::Recovering,
-        ReplicaError::Differs => proto::ReplicaError::Differs,
-    })
-}
-
-fn decode_error(code: i32) -> Result<ReplicaError> {
-    Ok(match proto::ReplicaError::try_from(code).unwrap_or_default() {
-        proto::ReplicaError::Unspecified => return Err(unknown_code("replica error", code)),
-        proto::ReplicaError::StorageFailed => ReplicaError::Storage(StorageError::Failed),
-        proto::ReplicaError::Corrupt => ReplicaError::Storage(StorageError::Corrupt),
-        proto::ReplicaError::Overloaded => ReplicaError::Overloaded,
-        proto::ReplicaError::Recovering => ReplicaError::Recovering,
-        proto::ReplicaError::Differs => ReplicaError::Differs,
-    })
-}
-
-fn encode_named_key(key: &Key, digest: Digest) -> proto::NamedKey {
-    let (digest_high, digest_low) = to_halves(digest.0);
-    proto::NamedKey {
-        key: Some(key.into()),
-        digest_high,
-        digest_low,
-    }
-}
-
 impl From<&(Key, Digest)> for proto::NamedKey {
     fn from((key, digest): &(Key, Digest)) -> Self {
-        encode_named_key(key, *digest)
+        let (digest_high, digest_low) = to_halves(digest.0);
+        Self {
+            key: Some(key.into()),
+            digest_high,
+            digest_low,
+        }
     }
 }
 

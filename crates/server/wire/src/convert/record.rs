@@ -1,17 +1,14 @@
 use std::sync::Arc;
 
-use cartwheel_core::id::RequestId;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Expiry, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::Expiry;
 use cartwheel_core::{OldContent, Provenance, Record};
 
 use super::stamp::{join_dot_and_stamp, split_dot_and_stamp};
-use super::{
-    Result, choice, decode_list, decode_nodes, encode_all, encode_nodes, from_halves, optional, required,
-    to_halves,
-};
+use super::{Result, decode_nodes, encode_nodes, optional, required};
 use crate::error::DecodeError;
-use crate::proto::{self, version};
+use crate::proto;
+use crate::siblings::required_siblings;
 
 impl proto::Record {
     /// Returns all fields of `record` that follow its siblings.
@@ -61,15 +58,6 @@ impl TryFrom<proto::OldContent> for OldContent {
     }
 }
 
-impl From<&Record> for proto::Record {
-    fn from(record: &Record) -> Self {
-        Self {
-            siblings: Some((&record.siblings).into()),
-            ..Self::without_siblings(record)
-        }
-    }
-}
-
 impl TryFrom<proto::Record> for Record {
     type Error = DecodeError;
     fn try_from(record: proto::Record) -> Result<Self> {
@@ -83,7 +71,7 @@ impl TryFrom<proto::Record> for Record {
             fence,
             import_boot,
         } = record;
-        let siblings = required("record.siblings", siblings)?;
+        let siblings = required_siblings("record.siblings", siblings)?;
 
         // If `last_dot` holds a stamp, the dot itself is in `dot_beside_stamp`.
         let (mut last_dot, mut stamp) = split_dot_and_stamp(optional(last_dot)?);
@@ -103,89 +91,6 @@ impl TryFrom<proto::Record> for Record {
             hints,
             old_content: optional(old_content)?.map(Arc::new),
             provenance: fence.map(|fence| Provenance { fence, import_boot }),
-        })
-    }
-}
-
-impl From<&Siblings> for proto::VersionList {
-    fn from(siblings: &Siblings) -> Self {
-        encode_all(siblings.versions())
-    }
-}
-
-impl TryFrom<proto::VersionList> for Siblings {
-    type Error = DecodeError;
-    fn try_from(versions: proto::VersionList) -> Result<Self> {
-        decode_list("siblings", versions, Version::try_from).map(Self::from_versions)
-    }
-}
-
-impl From<&Version> for proto::Version {
-    fn from(version: &Version) -> Self {
-        let Version {
-            dot,
-            past,
-            request,
-            written_at,
-            value,
-            expiry,
-            removed,
-        } = version;
-
-        let (request_high, request_low) = to_halves(request.0);
-        let value = match value {
-            Value::Data(data) => version::Value::Data(data.clone()),
-            Value::Tombstone => version::Value::Tombstone(()),
-            Value::DataType(value) => version::Value::DataType(value.as_ref().into()),
-        };
-
-        Self {
-            dot: Some(dot.into()),
-            past: Some(past.into()),
-            request_high,
-            request_low,
-            written_at: written_at.0,
-            value: Some(value),
-            expiry: encode_expiry(*expiry),
-            removed: super::datatype::encode_removed(removed),
-        }
-    }
-}
-
-impl TryFrom<proto::Version> for Version {
-    type Error = DecodeError;
-    fn try_from(version: proto::Version) -> Result<Self> {
-        let proto::Version {
-            dot,
-            past,
-            request_high,
-            request_low,
-            written_at,
-            value,
-            expiry,
-            removed,
-        } = version;
-
-        let dot = required("version.dot", dot)?;
-        let past: VersionVector = required("version.past", past)?;
-        let value = match choice("version.value", value)? {
-            version::Value::Data(data) => Value::Data(data),
-            version::Value::Tombstone(()) => Value::Tombstone,
-            version::Value::DataType(value) => Value::DataType(Arc::new(value.try_into()?)),
-        };
-        if past.contains(dot) {
-            return Err(DecodeError::OwnPast(dot));
-        }
-
-        let request = RequestId(from_halves(request_high, request_low));
-        Ok(Self {
-            dot,
-            past,
-            request,
-            written_at: WallTime(written_at),
-            value,
-            expiry: decode_expiry(expiry),
-            removed: optional(removed)?.unwrap_or_default(),
         })
     }
 }

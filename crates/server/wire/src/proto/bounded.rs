@@ -34,7 +34,6 @@ pub type StagedChangeList = BoundedList<super::StagedChange, MEMBERS_MAX>;
 pub type TombstoneList = BoundedList<super::NamedKey, REAP_BATCH_MAX>;
 pub type TreeNodeList = BoundedList<super::TreeNode, NODES_PER_STEP>;
 pub type UnknownPropList = BoundedList<super::UnknownProp, OTHERS_MAX>;
-pub type VersionList = BoundedList<super::Version, SIBLINGS_MAX>;
 pub type WrittenPropsList = BoundedList<super::WrittenProps, BUCKETS_MAX>;
 pub type WrittenTypeList = BoundedList<super::WrittenType, TYPES_MAX>;
 

@@ -4,6 +4,9 @@
 pub const LIST_ITEMS: u32 = 1;
 
 // common.proto
+pub const KEY_BUCKET_TYPE: u32 = 1;
+pub const KEY_BUCKET: u32 = 2;
+pub const KEY_KEY: u32 = 3;
 pub const VERSION_VECTOR_LATEST: u32 = 2;
 pub const VERSION_VECTOR_RECEIPTS: u32 = 3;
 
@@ -33,10 +36,44 @@ pub const STATE_CHANGE_NEW_HINTS: u32 = 3;
 // message.proto
 pub const ENVELOPE_REPLICA: u32 = 1;
 pub const ENVELOPE_FORWARD: u32 = 2;
+pub const ENVELOPE_LIVENESS: u32 = 3;
+pub const ENVELOPE_ANTI_ENTROPY: u32 = 4;
+pub const ENVELOPE_MEMBERSHIP: u32 = 5;
+pub const ENVELOPE_REAP: u32 = 6;
+pub const ENVELOPE_SWIM: u32 = 7;
+pub const ENVELOPE_LISTING: u32 = 8;
+pub const ENVELOPE_LEASE: u32 = 9;
+pub const ENVELOPE_LINK: u32 = 10;
+pub const ENVELOPE_DOTS: u32 = 11;
+pub const REPLICA_OP: u32 = 1;
+pub const REPLICA_READ: u32 = 2;
 pub const REPLICA_READ_REPLY: u32 = 3;
 pub const REPLICA_WRITE: u32 = 4;
+pub const REPLICA_WRITE_REPLY: u32 = 5;
+pub const REPLICA_CONFIRM: u32 = 6;
+pub const REPLICA_DIGEST_REPLY: u32 = 7;
+pub const READ_DIGEST_REPLY_BYTES_MIN: u32 = 4;
 pub const READ_REPLY_SIBLINGS: u32 = 1;
+pub const READ_REPLY_ERROR: u32 = 2;
+pub const READ_REPLY_IS_BEHIND: u32 = 3;
+pub const WRITE_KEY: u32 = 1;
 pub const WRITE_SIBLINGS: u32 = 2;
+pub const WRITE_HINT: u32 = 3;
+pub const WRITE_FENCE: u32 = 4;
+pub const WRITE_PUT_AT: u32 = 5;
+pub const WRITE_REPLY_HELD: u32 = 1;
+pub const WRITE_REPLY_ERROR: u32 = 2;
+pub const WRITE_REPLY_FENCED: u32 = 3;
 
 // record.proto
+pub const RECORD_SIBLINGS: u32 = 1;
+pub const VERSION_DOT: u32 = 1;
+pub const VERSION_PAST: u32 = 2;
+pub const VERSION_REQUEST_HIGH: u32 = 3;
+pub const VERSION_REQUEST_LOW: u32 = 4;
+pub const VERSION_WRITTEN_AT: u32 = 5;
 pub const VERSION_DATA: u32 = 6;
+pub const VERSION_TOMBSTONE: u32 = 7;
+pub const VERSION_DATA_TYPE: u32 = 8;
+pub const VERSION_EXPIRY: u32 = 9;
+pub const VERSION_REMOVED: u32 = 10;

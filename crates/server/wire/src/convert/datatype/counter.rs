@@ -172,7 +172,7 @@ impl ClockPositions<'_> {
     }
 }
 
-pub(in crate::convert) fn encode_removed(removed: &RemovedCounts) -> Option<proto::RemovedCounts> {
+pub fn encode_removed(removed: &RemovedCounts) -> Option<proto::RemovedCounts> {
     (*removed != RemovedCounts::NONE).then(|| removed.into())
 }
 

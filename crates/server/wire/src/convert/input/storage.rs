@@ -15,6 +15,7 @@ use crate::convert::{
 use crate::error::DecodeError;
 use crate::proto::completion::Outcome;
 use crate::proto::{self, StorageOp};
+use crate::siblings::{decode_siblings, encode_siblings, required_siblings};
 
 codes!(ERRORS: StorageError => proto::StorageError { Failed, Corrupt });
 
@@ -23,7 +24,7 @@ impl From<&Completion> for proto::Completion {
         match completion {
             Completion::Read { ticket, result } => {
                 encode_result(*ticket, StorageOp::Read, result, |siblings| {
-                    Outcome::Read(siblings.into())
+                    Outcome::Read(encode_siblings(siblings))
                 })
             }
             Completion::Applied { ticket, result } => {
@@ -109,7 +110,7 @@ impl TryFrom<proto::Completion> for Completion {
         Ok(match choice("completion.outcome", outcome)? {
             Outcome::Read(siblings) => Self::Read {
                 ticket,
-                result: Ok(siblings.try_into()?),
+                result: Ok(decode_siblings(&siblings)?),
             },
             Outcome::Applied(change) => Self::Applied {
                 ticket,
@@ -285,7 +286,7 @@ impl From<&Change> for proto::StateChange {
         } = change;
 
         Self {
-            siblings: Some(siblings.into()),
+            siblings: Some(encode_siblings(siblings)),
             dot: join_dot_and_stamp(*dot, *stamp).as_ref().map(Into::into),
             new_hints: encode_nodes(new_hints),
         }
@@ -301,7 +302,7 @@ impl TryFrom<proto::StateChange> for Change {
             new_hints,
         } = change;
 
-        let siblings = required("applied.siblings", siblings)?;
+        let siblings = required_siblings("applied.siblings", siblings)?;
         let (dot, stamp) = split_dot_and_stamp(optional(dot)?);
         Ok(Self {
             siblings,
@@ -316,7 +317,7 @@ impl From<&(Key, Siblings)> for proto::KeyedRecord {
     fn from((key, siblings): &(Key, Siblings)) -> Self {
         Self {
             key: Some(key.into()),
-            siblings: Some(siblings.into()),
+            siblings: Some(encode_siblings(siblings)),
         }
     }
 }
@@ -326,7 +327,7 @@ impl TryFrom<proto::KeyedRecord> for (Key, Siblings) {
     fn try_from(proto::KeyedRecord { key, siblings }: proto::KeyedRecord) -> Result<Self> {
         Ok((
             required("record.key", key)?,
-            required("record.siblings", siblings)?,
+            required_siblings("record.siblings", siblings)?,
         ))
     }
 }

@@ -112,8 +112,8 @@ pub mod forward_reply {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Answer {
-    #[prost(message, optional, tag = "1")]
-    pub siblings: ::core::option::Option<crate::proto::VersionList>,
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub siblings: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(message, optional, tag = "2")]
     pub dot: ::core::option::Option<Dot>,
     /// The nodes that made up the quorum.

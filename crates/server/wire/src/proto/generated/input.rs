@@ -95,8 +95,8 @@ pub mod client_request {
 /// The context and the value are not set in `options`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Merge {
-    #[prost(message, optional, tag = "1")]
-    pub siblings: ::core::option::Option<crate::proto::VersionList>,
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub siblings: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(message, optional, tag = "2")]
     pub options: ::core::option::Option<Put>,
 }
@@ -186,12 +186,12 @@ pub mod condition {
         NotModified(crate::proto::VersionVector),
     }
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Peer {
     #[prost(fixed64, tag = "1")]
     pub from: u64,
-    #[prost(message, optional, tag = "2")]
-    pub message: ::core::option::Option<Envelope>,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub message: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// The result of a storage operation, or an unsolicited report from the store.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -207,8 +207,8 @@ pub struct Completion {
 pub mod completion {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Outcome {
-        #[prost(message, tag = "2")]
-        Read(crate::proto::VersionList),
+        #[prost(bytes, tag = "2")]
+        Read(::prost::bytes::Bytes),
         #[prost(message, tag = "3")]
         Applied(super::StateChange),
         #[prost(enumeration = "super::UpdateError", tag = "4")]
@@ -253,22 +253,22 @@ pub mod completion {
         Terms(super::Terms),
     }
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateChange {
-    #[prost(message, optional, tag = "1")]
-    pub siblings: ::core::option::Option<crate::proto::VersionList>,
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub siblings: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(message, optional, tag = "2")]
     pub dot: ::core::option::Option<Dot>,
     /// The targets of the hints that the update added.
     #[prost(fixed64, repeated, packed = "false", tag = "3")]
     pub new_hints: ::prost::alloc::vec::Vec<u64>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyedRecord {
     #[prost(message, optional, tag = "1")]
     pub key: ::core::option::Option<Key>,
-    #[prost(message, optional, tag = "2")]
-    pub siblings: ::core::option::Option<crate::proto::VersionList>,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub siblings: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Records {
