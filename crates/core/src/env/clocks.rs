@@ -11,8 +11,9 @@
 mod laws;
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::time::Duration;
+
+use smallvec::SmallVec;
 
 use crate::env::cx::Env;
 use crate::io::boundary::input::ClockReading;
@@ -76,7 +77,7 @@ impl Clocks {
     /// `peers` must be all members other than this node.
     fn time(&self, now: Now, peers: impl Iterator<Item = NodeId>) -> ClusterTime {
         let mut members = 1;
-        let mut times = Vec::with_capacity(self.readings.len() + 1);
+        let mut times = SmallVec::<[Estimate; 8]>::new();
         times.push(Estimate {
             earlier: now.wall,
             later: now.wall,

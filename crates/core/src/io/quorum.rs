@@ -5,7 +5,7 @@
 
 mod planted_bugs;
 
-use alloc::vec::Vec;
+use smallvec::SmallVec;
 
 use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{QuorumKind, ReadOptions, WriteOptions};
@@ -184,10 +184,13 @@ pub enum HomeSet {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tally {
     needs: Needs,
-    by: Vec<NodeId>,
+    by: Voters,
     first: SetTally,
     second: Option<SetTally>,
 }
+
+/// Needs no allocation for the usual N.
+type Voters = SmallVec<[NodeId; 3]>;
 
 pub(crate) struct Shortfall {
     pub quorum: QuorumKind,
@@ -198,7 +201,7 @@ pub(crate) struct Shortfall {
 /// The votes in one set of homes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct SetTally {
-    by: Vec<NodeId>,
+    by: Voters,
     /// How many of the nodes in `by` voted as homes.
     homes: u8,
     /// The number of homes in this set, which caps the votes that it needs. While N is being raised, one of
@@ -208,14 +211,10 @@ struct SetTally {
 
 impl Tally {
     pub fn new(needs: Needs) -> Self {
-        let room = || Vec::with_capacity(usize::from(needs.n));
         Self {
             needs,
-            by: room(),
-            first: SetTally {
-                by: room(),
-                ..SetTally::default()
-            },
+            by: Voters::new(),
+            first: SetTally::default(),
             second: None,
         }
     }
@@ -359,6 +358,8 @@ impl SetTally {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec::Vec;
+
     use super::*;
 
     fn needs(total: u8, homes: u8) -> Needs {

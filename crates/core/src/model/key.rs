@@ -1,11 +1,11 @@
 //! The full key of a value: bucket type, bucket and key, with its position on the ring.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt;
 use core::hash::{Hash, Hasher};
+
+use bytes::BufMut;
 
 use crate::model::ring::Token;
 
@@ -13,48 +13,39 @@ use crate::model::ring::Token;
 ///
 /// Keys are cheap to clone. They are ordered by token first, so that each partition is a contiguous range of
 /// an ordered store.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Key {
-    /// Stored outside `parts`, so that most comparisons do not have to follow the pointer.
+    /// Stored outside `names`, so that most comparisons do not have to follow the pointer.
     token: Token,
-    parts: Arc<Parts>,
-}
-
-/// The size of a name's length prefix.
-const LENGTH_BYTES: usize = size_of::<u64>();
-
-#[derive(PartialEq, Eq)]
-struct Parts {
     /// The bucket type, bucket and key, each prefixed with its little-endian length. These are the [canonical
     /// bytes](crate::model::canonical) of the three names, so a single write hashes them.
-    bytes: Box<[u8]>,
-    bucket_type_end: usize,
-    bucket_end: usize,
+    names: Arc<[u8]>,
 }
 
-impl Parts {
-    fn new(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Arc<Self> {
-        let bucket_type_end = LENGTH_BYTES + bucket_type.len();
-        let bucket_end = bucket_type_end + LENGTH_BYTES + bucket.len();
+fn join_names(names: [&[u8]; 3]) -> Arc<[u8]> {
+    let length = names.iter().map(|name| size_of::<u64>() + name.len()).sum();
+    let mut joined: Arc<[u8]> = core::iter::repeat_n(0, length).collect();
 
-        let mut bytes = Vec::with_capacity(bucket_end + LENGTH_BYTES + key.len());
-        for name in [bucket_type, bucket, key] {
-            bytes.extend_from_slice(&(name.len() as u64).to_le_bytes());
-            bytes.extend_from_slice(name);
-        }
-
-        Arc::new(Self {
-            bytes: bytes.into(),
-            bucket_type_end,
-            bucket_end,
-        })
+    let mut rest = Arc::get_mut(&mut joined).expect("nothing else has it yet");
+    for name in names {
+        rest.put_u64_le(name.len() as u64);
+        rest.put_slice(name);
     }
+    joined
 }
 
-impl Hash for Parts {
+/// Returns the first of the joined `names`, and the others.
+#[inline]
+fn split_name(names: &[u8]) -> (&[u8], &[u8]) {
+    let (length, rest) = names.split_first_chunk().expect("a key has three names");
+    rest.split_at(u64::from_le_bytes(*length) as usize)
+}
+
+impl Hash for Key {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write(&self.bytes);
+        self.token.hash(state);
+        state.write(&self.names);
     }
 }
 
@@ -71,7 +62,7 @@ impl Key {
     pub fn typed(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Self {
         Self {
             token: Token::of(bucket_type, bucket, key),
-            parts: Parts::new(bucket_type, bucket, key),
+            names: join_names([bucket_type, bucket, key]),
         }
     }
 
@@ -80,16 +71,17 @@ impl Key {
     pub fn before(token: Token) -> Self {
         Self {
             token,
-            parts: Parts::new(b"", b"", b""),
+            names: join_names([b""; 3]),
         }
     }
 
     /// Returns a hash that is wide enough to identify the key.
     pub(crate) fn digest(&self) -> u128 {
-        xxhash_rust::xxh3::xxh3_128(&self.parts.bytes)
+        xxhash_rust::xxh3::xxh3_128(&self.names)
     }
 
     /// Returns the key's position on the ring.
+    #[inline]
     pub fn token(&self) -> Token {
         self.token
     }
@@ -97,19 +89,22 @@ impl Key {
     /// Returns the name of the bucket type, which is `default` if the client specified none.
     #[inline]
     pub fn bucket_type(&self) -> &[u8] {
-        &self.parts.bytes[LENGTH_BYTES..self.parts.bucket_type_end]
+        split_name(&self.names).0
     }
 
     /// Returns the name of the bucket.
     #[inline]
     pub fn bucket(&self) -> &[u8] {
-        &self.parts.bytes[self.parts.bucket_type_end + LENGTH_BYTES..self.parts.bucket_end]
+        let (_, rest) = split_name(&self.names);
+        split_name(rest).0
     }
 
     /// Returns the name of the key within its bucket.
     #[inline]
     pub fn key(&self) -> &[u8] {
-        &self.parts.bytes[self.parts.bucket_end + LENGTH_BYTES..]
+        let (_, rest) = split_name(&self.names);
+        let (_, rest) = split_name(rest);
+        split_name(rest).0
     }
 
     fn compare_names(&self, other: &Self) -> Ordering {
@@ -123,7 +118,7 @@ impl Ord for Key {
     fn cmp(&self, other: &Self) -> Ordering {
         // Equal keys are usually clones that share their names.
         let compare_parts = || {
-            if Arc::ptr_eq(&self.parts, &other.parts) {
+            if Arc::ptr_eq(&self.names, &other.names) {
                 Ordering::Equal
             } else {
                 self.compare_names(other)

@@ -114,8 +114,8 @@ impl Cx<'_> {
 
         // Within a zone, a delay is not distance, so it may grow with the size of a message. A narrow link
         // would otherwise look usable whenever it is idle, and the forwards would congest it again.
-        if self.is_in_own_zone(node) {
-            round_trip += (QUESTIONS_PER_FORWARD - 1) * round_trip.saturating_sub(NOTABLE_DELAY);
+        if round_trip > NOTABLE_DELAY && self.is_in_own_zone(node) {
+            round_trip += (QUESTIONS_PER_FORWARD - 1) * (round_trip - NOTABLE_DELAY);
         }
         2 * round_trip
     }

@@ -1,9 +1,12 @@
 //! A queue of recent puts, indexed by request ID and key.
 //!
 //! On a busy node, every put enters such a queue and evicts the oldest. The queue is too large for the CPU
-//! caches, so the index is kept small, at eight bytes per put, and the puts themselves never move.
+//! caches, so its index is made of hash chains, as in a compressor's window: a lookup reads about two places,
+//! and an eviction none. No decision depends on the order within the index.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
+use alloc::vec;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -18,6 +21,8 @@ pub const PUTS_MIN: usize = 4_096;
 
 /// How long additional puts are remembered: long enough for a client to time out and retry.
 const AGE_MAX: Duration = Duration::from_secs(60);
+
+const CHAINS_MIN: usize = 4;
 
 /// What decides whether a put is forgotten.
 #[derive(Clone, Copy, Debug)]
@@ -43,28 +48,33 @@ struct Entry<T> {
     value: T,
 }
 
+#[derive(Debug)]
+struct Slot<T> {
+    /// `None` if the put was removed.
+    entry: Option<Entry<T>>,
+    filled_at: Instant,
+    /// The number of the previous slot in the same chain.
+    previous: u64,
+}
+
 /// The key is part of a put's identity, because clients choose request IDs independently: the same ID for
 /// another key is a different put.
 #[derive(Debug)]
 pub(crate) struct RecentPuts<T> {
-    /// Oldest first. A removed put leaves an empty slot.
-    slots: VecDeque<Option<Entry<T>>>,
-    /// The time at which each slot was filled.
-    times: VecDeque<Instant>,
-    /// The number of the first slot. Slots are numbered in order, and the numbers wrap around.
-    first: u32,
-    /// Each element has the [`fingerprint`] of a put in its high half, and the number of its slot in the low
-    /// half.
-    index: BTreeSet<u64>,
+    /// Oldest first.
+    slots: VecDeque<Slot<T>>,
+    /// The number of the first slot. Slots are numbered in order from 1, and a chain ends at any lower number.
+    first: u64,
+    /// The number of the newest slot of each chain. The length is a power of two.
+    chains: Vec<u64>,
 }
 
 impl<T> Default for RecentPuts<T> {
     fn default() -> Self {
         Self {
             slots: VecDeque::new(),
-            times: VecDeque::new(),
-            first: 0,
-            index: BTreeSet::new(),
+            first: 1,
+            chains: vec![0; CHAINS_MIN],
         }
     }
 }
@@ -76,9 +86,8 @@ impl<T> RecentPuts<T> {
     }
 
     pub fn get(&self, request: RequestId, key: &Key) -> Option<&T> {
-        self.slots[self.position(request, key)?]
-            .as_ref()
-            .map(|entry| &entry.value)
+        let entry = self.slots[self.position(request, key)?].entry.as_ref()?;
+        Some(&entry.value)
     }
 
     pub fn get_mut(&mut self, request: RequestId, key: &Key) -> Option<&mut T> {
@@ -87,65 +96,71 @@ impl<T> RecentPuts<T> {
 
     /// Returns the content of the slot at `position`, counted from the oldest one.
     pub fn at_mut(&mut self, position: usize) -> Option<&mut T> {
-        self.slots
-            .get_mut(position)?
-            .as_mut()
-            .map(|entry| &mut entry.value)
+        let entry = self.slots.get_mut(position)?.entry.as_mut()?;
+        Some(&mut entry.value)
     }
 
     /// Appends a put, which must not be in the queue yet.
     pub fn push(&mut self, now: Instant, request: RequestId, key: &Key, value: T) {
         let key = key.digest();
-        self.index
-            .insert(self.index_entry(request, key, self.slots.len()));
-        self.slots.push_back(Some(Entry { request, key, value }));
-        self.times.push_back(now);
+        self.slots.push_back(Slot {
+            entry: Some(Entry { request, key, value }),
+            filled_at: now,
+            previous: 0,
+        });
+
+        if self.len() <= self.chains.len() {
+            self.link(self.len() - 1);
+        } else {
+            self.chains = vec![0; 2 * self.chains.len()];
+            for position in 0..self.len() {
+                self.link(position);
+            }
+        }
+    }
+
+    /// Makes the slot at `position` the newest of its chain.
+    fn link(&mut self, position: usize) {
+        let slot = &mut self.slots[position];
+        if let Some(Entry { request, key, .. }) = slot.entry {
+            let chain = chain_of(request, key, self.chains.len());
+            slot.previous = core::mem::replace(&mut self.chains[chain], self.first + position as u64);
+        }
     }
 
     /// Returns whether the oldest slot must be evicted.
     pub fn exceeds(&self, Retention { now, puts_max }: Retention) -> bool {
-        self.len() > puts_max as usize || (self.len() > PUTS_MIN && now.since(self.times[0]) >= AGE_MAX)
+        self.len() > puts_max as usize
+            || (self.len() > PUTS_MIN && now.since(self.slots[0].filled_at) >= AGE_MAX)
     }
 
     /// Removes a put, and leaves its slot empty.
     pub fn take(&mut self, request: RequestId, key: &Key) -> Option<T> {
-        self.take_at(self.position(request, key)?)
+        let position = self.position(request, key)?;
+        self.slots[position].entry.take().map(|entry| entry.value)
     }
 
     /// Removes the oldest slot, and returns its content.
     pub fn pop(&mut self) -> Option<T> {
-        let value = self.take_at(0);
-        self.slots.pop_front();
-        self.times.pop_front();
-        self.first = self.first.wrapping_add(1);
-        value
-    }
-
-    fn take_at(&mut self, position: usize) -> Option<T> {
-        let Entry { request, key, value } = self.slots.get_mut(position)?.take()?;
-        self.index.remove(&self.index_entry(request, key, position));
-        Some(value)
+        let slot = self.slots.pop_front()?;
+        self.first += 1;
+        slot.entry.map(|entry| entry.value)
     }
 
     fn position(&self, request: RequestId, key: &Key) -> Option<usize> {
         let key = key.digest();
-        let wanted = fingerprint(request, key);
-        let candidates = self
-            .index
-            .range(wanted..)
-            .take_while(|entry| *entry >> 32 == wanted >> 32);
-
-        // Fingerprints can collide, so only the slot itself identifies the put.
-        candidates
-            .map(|entry| (*entry as u32).wrapping_sub(self.first) as usize)
-            .find(|position| {
-                let slot = self.slots[*position].as_ref();
-                slot.is_some_and(|put| put.request == request && put.key == key)
-            })
-    }
-
-    fn index_entry(&self, request: RequestId, key: u128, position: usize) -> u64 {
-        fingerprint(request, key) | u64::from(self.first.wrapping_add(position as u32))
+        let mut number = self.chains[chain_of(request, key, self.chains.len())];
+        loop {
+            let position = number.checked_sub(self.first)? as usize;
+            let Slot { entry, previous, .. } = &self.slots[position];
+            if entry
+                .as_ref()
+                .is_some_and(|put| put.request == request && put.key == key)
+            {
+                return Some(position);
+            }
+            number = *previous;
+        }
     }
 
     pub fn check_invariants(&self, memory_max: u32) {
@@ -154,15 +169,14 @@ impl<T> RecentPuts<T> {
             "the recent puts exceed request_memory_max"
         );
         assert!(
-            self.index.len() <= self.slots.len(),
-            "the index has more entries than there are recent puts"
+            self.slots.len() <= self.chains.len(),
+            "the index has not grown with the recent puts"
         );
     }
 }
 
-/// Returns a hash of a put in the high 32 bits. Different puts can have the same fingerprint.
-fn fingerprint(request: RequestId, key: u128) -> u64 {
-    xxh3_64_with_seed(&request.0.to_le_bytes(), key as u64) << 32
+fn chain_of(request: RequestId, key: u128, chains: usize) -> usize {
+    xxh3_64_with_seed(&request.0.to_le_bytes(), key as u64) as usize & (chains - 1)
 }
 
 #[cfg(test)]
@@ -173,12 +187,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn behaves_like_a_list_of_slots_even_when_the_numbers_wrap_around() {
+    fn behaves_like_a_list_of_slots() {
         fn holds(steps: Vec<(u8, u8, bool)>) -> bool {
-            let mut queue = RecentPuts {
-                first: u32::MAX - 3,
-                ..RecentPuts::default()
-            };
+            let mut queue = RecentPuts::default();
             let mut model: VecDeque<Option<(RequestId, u128, usize)>> = VecDeque::new();
             steps
                 .into_iter()
@@ -207,10 +218,8 @@ mod tests {
                     let slots = queue
                         .slots
                         .iter()
-                        .map(|slot| slot.as_ref().map(|put| (put.request, put.key, put.value)));
-                    is_equal
-                        && slots.eq(model.iter().copied())
-                        && queue.index.len() == model.iter().flatten().count()
+                        .map(|slot| slot.entry.as_ref().map(|put| (put.request, put.key, put.value)));
+                    is_equal && slots.eq(model.iter().copied())
                 })
         }
         cartwheel_laws::checker().quickcheck(holds as fn(Vec<(u8, u8, bool)>) -> bool);
@@ -241,12 +250,13 @@ mod tests {
     }
 
     #[test]
-    fn puts_with_the_same_fingerprint_stay_apart() {
+    fn puts_in_the_same_chain_stay_apart() {
         let key = Key::new(b"carts", b"alice");
         let mut seen = BTreeMap::new();
         let mut requests = (0..).map(RequestId);
-        let collision = requests.find_map(|id| Some((seen.insert(fingerprint(id, key.digest()), id)?, id)));
-        let (first, second) = collision.expect("fingerprints have only 32 bits");
+        let collision =
+            requests.find_map(|id| Some((seen.insert(chain_of(id, key.digest(), CHAINS_MIN), id)?, id)));
+        let (first, second) = collision.expect("there are few chains");
         let mut queue = RecentPuts::default();
         queue.push(Instant(0), first, &key, 1);
         assert_eq!(queue.get(second, &key), None);

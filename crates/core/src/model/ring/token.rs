@@ -2,6 +2,9 @@
 
 use core::fmt;
 
+use bytes::BufMut;
+use smallvec::SmallVec;
+
 /// A point on the 64-bit ring.
 ///
 /// A key's token is the xxh3-64 hash of its bucket type, bucket and key, each prefixed with its length as a
@@ -12,12 +15,17 @@ pub struct Token(pub u64);
 impl Token {
     /// Returns the token of a key.
     pub fn of(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Self {
-        let mut hasher = xxhash_rust::xxh3::Xxh3::new();
-        for part in [bucket_type, bucket, key] {
-            hasher.update(&u32::try_from(part.len()).unwrap_or(u32::MAX).to_le_bytes());
-            hasher.update(part);
+        // A streaming hasher takes longer to set up than a usual key takes to hash.
+        let parts = [bucket_type, bucket, key];
+        let length = parts.iter().map(|part| size_of::<u32>() + part.len()).sum();
+        let mut bytes = SmallVec::<[u8; 128]>::from_elem(0, length);
+
+        let mut rest = bytes.as_mut_slice();
+        for part in parts {
+            rest.put_u32_le(u32::try_from(part.len()).unwrap_or(u32::MAX));
+            rest.put_slice(part);
         }
-        Self(hasher.digest())
+        Self(xxhash_rust::xxh3::xxh3_64(&bytes))
     }
 
     /// Returns the partition that contains this token, in a ring with `partitions` partitions.

@@ -40,6 +40,7 @@ pub enum Value {
 
 impl Value {
     /// Returns the size of the content, in bytes.
+    #[inline]
     pub fn bytes(&self) -> u64 {
         match self {
             Self::Data(data) => data.len() as u64,
@@ -174,6 +175,12 @@ impl Siblings {
     /// Creates a state from arbitrary versions. Sorts them, and drops those that another version has
     /// replaced.
     pub fn from_versions(mut versions: Vec<Version>) -> Self {
+        if let [only] = versions.as_slice()
+            && !only.past.contains(only.dot)
+        {
+            return Self(Arc::from(versions));
+        }
+
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);
 
@@ -200,6 +207,7 @@ impl Siblings {
     }
 
     /// Returns the versions, sorted by dot. They can include tombstones.
+    #[inline]
     pub fn versions(&self) -> &[Version] {
         &self.0
     }
@@ -210,6 +218,7 @@ impl Siblings {
     }
 
     /// Returns whether there are no versions, not even tombstones.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -304,6 +313,7 @@ impl Siblings {
     }
 
     /// Returns the total size of the values, in bytes.
+    #[inline]
     pub fn value_bytes(&self) -> u64 {
         self.versions().iter().map(|version| version.value.bytes()).sum()
     }

@@ -136,19 +136,15 @@ impl Get {
     fn request_missing_states(&mut self, cx: &mut Cx, op: OpId) {
         let now = cx.time();
         let state_wait = self.digests.state_wait;
-        let expected: Vec<ExpectedReply> = self
-            .reads
-            .iter()
-            .map(|read| read.expected(now, state_wait))
-            .collect();
+        let expected = self.reads.iter().map(|read| read.expected(now, state_wait));
         if !expected
-            .iter()
+            .clone()
             .any(|expected| matches!(expected, ExpectedReply::DigestOnly(_)))
         {
             return;
         }
 
-        for index in states_to_request(&expected) {
+        for index in states_to_request(&Vec::from_iter(expected)) {
             let read = &mut self.reads[index];
             read.sent_at = now;
             read.is_overdue = false;
