@@ -17,8 +17,12 @@ use super::EngineError;
 use crate::error::is_disk_full;
 use crate::system::file_system::{device_and_inode, sync_directory};
 
-/// After a read error, the file is reread in chunks of this size.
-const CHUNK_BYTES: usize = 4096;
+/// The size of a disk block. After a read error, the file is reread block by block.
+const BLOCK_BYTES: usize = 4096;
+
+/// The most zeros that are written beyond the end of a growing segment. A sync that overwrites blocks writes no
+/// metadata, and costs less than half as much as one that appends.
+const AHEAD_BYTES_MAX: u64 = 256 << 10;
 
 /// A journal directory. Files stay open once they have been written to.
 #[derive(Debug)]
@@ -33,6 +37,8 @@ struct OpenFile {
     file: File,
     /// The device and inode numbers, which no other file can get while this one is open.
     id: (u64, u64),
+    /// No write has reached this offset or any later one.
+    end: u64,
 }
 
 impl OpenFile {
@@ -41,7 +47,25 @@ impl OpenFile {
         Ok(Self {
             file,
             id: (metadata.dev(), metadata.ino()),
+            end: metadata.len(),
         })
+    }
+
+    /// Writes `bytes`, and then up to `ahead` zeros if they have extended the file.
+    fn write(&mut self, at: u64, bytes: &[u8], ahead: usize) -> io::Result<()> {
+        let end = at + bytes.len() as u64;
+        let has_grown = end > self.end;
+        self.end = self.end.max(end);
+        self.file.write_all_at(bytes, at)?;
+
+        // On a full disk, the batches just extend the file themselves.
+        if has_grown
+            && ahead > 0
+            && let Ok(written) = self.file.write_at(&vec![0; ahead], end)
+        {
+            self.end += written as u64;
+        }
+        Ok(())
     }
 
     fn check_is_at(&self, path: &Path) -> Result<(), EngineError> {
@@ -97,7 +121,7 @@ impl Directory {
         }
     }
 
-    fn writable(&mut self, name: &str) -> io::Result<&File> {
+    fn writable(&mut self, name: &str) -> io::Result<&mut OpenFile> {
         if !self.open.contains_key(name) {
             let path = self.path_to_change(name)?;
             let file = File::options()
@@ -108,7 +132,7 @@ impl Directory {
                 .open(path)?;
             self.open.insert(name.to_owned(), OpenFile::new(file)?);
         }
-        Ok(&self.open[name].file)
+        Ok(self.open.get_mut(name).expect("opened above"))
     }
 }
 
@@ -127,12 +151,17 @@ impl Files for Directory {
     }
 
     fn write(&mut self, name: &str, at: u64, bytes: &[u8]) -> Result<(), FileError> {
-        let written = self.writable(name).and_then(|file| file.write_all_at(bytes, at));
+        let ahead = if is_segment(name) {
+            bytes_ahead(at, bytes.len())
+        } else {
+            0
+        };
+        let written = self.writable(name).and_then(|file| file.write(at, bytes, ahead));
         written.map_err(self.failed("write", name))
     }
 
     fn sync(&mut self, name: &str) -> Result<(), FileError> {
-        let synced = self.writable(name).and_then(File::sync_data);
+        let synced = self.writable(name).and_then(|open| open.file.sync_data());
         synced.map_err(self.failed("sync", name))
     }
 
@@ -161,6 +190,13 @@ impl Files for Directory {
     }
 }
 
+/// Returns how many zeros are worth writing after `bytes` at the offset `at`. A segment that is hardly used stays
+/// small, and a batch that would use the zeros up at once would only be written twice.
+fn bytes_ahead(at: u64, bytes: usize) -> usize {
+    let ahead = (at / 8).min(AHEAD_BYTES_MAX) as usize / BLOCK_BYTES * BLOCK_BYTES;
+    if ahead >= 2 * bytes { ahead } else { 0 }
+}
+
 fn is_segment(name: &str) -> bool {
     Path::new(name)
         .extension()
@@ -183,10 +219,44 @@ fn read(path: &Path, bytes: Range<u64>) -> io::Result<Vec<u8>> {
 
 /// Reads chunk by chunk, zeroing the unreadable ones.
 fn read_chunks(file: &File, from: u64, content: &mut [u8]) {
-    let offsets = (from..).step_by(CHUNK_BYTES);
-    for (at, chunk) in offsets.zip(content.chunks_mut(CHUNK_BYTES)) {
+    let offsets = (from..).step_by(BLOCK_BYTES);
+    for (at, chunk) in offsets.zip(content.chunks_mut(BLOCK_BYTES)) {
         if file.read_exact_at(chunk, at).is_err() {
             chunk.fill(0);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_growing_segment_is_rarely_extended_and_keeps_all_that_was_written() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut files = Directory::new(dir.path()).expect("opened");
+        let length = || fs::metadata(dir.path().join("1.wal")).expect("exists").len();
+
+        let mut expected = Vec::new();
+        let mut lengths = Vec::new();
+        for number in 0..1_000 {
+            if number == 500 {
+                files = Directory::new(dir.path()).expect("reopened");
+            }
+            let page = [(number % 255 + 1) as u8; BLOCK_BYTES];
+            files
+                .write("1.wal", expected.len() as u64, &page)
+                .expect("written");
+            // The journal also rewrites its header.
+            files.write("1.wal", 0, &[1; BLOCK_BYTES]).expect("written");
+            expected.extend(page);
+            lengths.push(length());
+        }
+
+        lengths.dedup();
+        assert!(lengths.len() < 70, "{} writes have extended it", lengths.len());
+        assert!(length() <= expected.len() as u64 + AHEAD_BYTES_MAX);
+        expected.resize(length() as usize, 0);
+        assert!(files.read("1.wal", 0..u64::MAX).expect("readable") == expected);
     }
 }
