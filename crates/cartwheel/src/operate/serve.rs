@@ -83,7 +83,9 @@ pub fn run(args: &Args) -> CommandResult {
     let runtime = build_runtime().map_err(|error| anyhow!("cannot start: {error}"))?;
     #[cfg(target_os = "linux")]
     systemd::report_in_background(&settings).map_err(|error| anyhow!("cannot start: {error}"))?;
-    let result = runtime.block_on(serve(settings, &log, args.stop_with_input));
+    let mut result = Ok(ExitCode::FAILURE);
+    let main = async { result = serve(settings, &log, args.stop_with_input).await };
+    cartwheel_node::block_on(&runtime, Box::pin(main));
 
     // Dropping the runtime would wait for threads that hang on a name server or a mount.
     runtime.shutdown_background();

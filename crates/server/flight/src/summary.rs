@@ -14,6 +14,7 @@ use cartwheel_core::time::Instant;
 use cartwheel_core::version::{Actor, Dot, Value, Version};
 use cartwheel_core::{ClientError, ClientOp, ClientReply, Event, Input, Key, Output, Update};
 use cartwheel_wire::DecodeError;
+use foldhash::HashMap;
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::repeated_values::take;
@@ -149,8 +150,8 @@ impl Pending {
 /// Derives summaries from a node's inputs and outputs.
 #[derive(Debug, Default)]
 pub(crate) struct Summarizer {
-    requests: BTreeMap<CallId, Pending>,
-    updates: BTreeMap<Ticket, Pending>,
+    requests: HashMap<CallId, Pending>,
+    updates: HashMap<Ticket, Pending>,
     /// Events spell out their peer's name, because the inputs that contain it may be gone.
     names: BTreeMap<NodeId, String>,
     /// The summaries that have not been recorded yet.

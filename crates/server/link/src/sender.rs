@@ -130,8 +130,9 @@ impl Sender {
     }
 
     /// Queues a message. If that exceeds a limit, drops a message, possibly this one.
-    pub fn push(&mut self, message: Message, mut priority: Priority) -> MessageId {
-        if let Message::Replica(ReplicaMessage::ReadReply { op, .. }) = &message
+    pub fn push(&mut self, message: impl Into<Box<Message>>, mut priority: Priority) -> MessageId {
+        let message = message.into();
+        if let Message::Replica(ReplicaMessage::ReadReply { op, .. }) = &*message
             && let Some(index) = self.background_reads.iter().position(|read| read == op)
         {
             self.background_reads.remove(index);

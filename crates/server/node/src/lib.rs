@@ -69,7 +69,7 @@ pub use lifecycle::restore::{
     RestoreError, RestoreTarget, preview_read_back, read_back, restore, restore_as_empty,
 };
 pub use lifecycle::running::RunningNode;
-pub use lifecycle::serve::{ServeError, serve};
+pub use lifecycle::serve::{ServeError, block_on, serve};
 pub use lifecycle::start::start;
 pub use lifecycle::start_error::StartError;
 pub use planted_bugs::PlantedBug;

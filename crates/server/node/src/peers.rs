@@ -219,9 +219,9 @@ impl Peers {
         }
     }
 
-    pub fn send(&self, node: NodeId, mut message: Message, priority: Priority) {
+    pub fn send(&self, node: NodeId, mut message: Box<Message>, priority: Priority) {
         // A former member needs the state to learn its status, but must not get the password hashes in it.
-        if let Message::Membership(MembershipMessage::State { cluster, .. }) = &mut message
+        if let Message::Membership(MembershipMessage::State { cluster, .. }) = &mut *message
             && cluster.is_gone(node)
             && self.credentials.tls.has_tls()
         {

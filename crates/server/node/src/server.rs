@@ -43,6 +43,7 @@ use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Failure, Reply, Step};
 use cartwheel_store::StoreHandle;
+use foldhash::HashMap;
 use futures_util::FutureExt;
 pub(crate) use listings::{ListingCall, ListingPart, RunningListing};
 pub(crate) use pause::PauseDetector;
@@ -157,9 +158,13 @@ struct Round {
 impl Round {
     /// Adds the inputs that are already queued, up to [`BATCH_MAX`] of each kind.
     fn fill(&mut self, inputs: &mut Inputs) {
-        take_queued(&mut self.completions, || inputs.completions.try_recv().ok());
-        take_queued(&mut self.peer_inputs, || inputs.peer.try_recv().ok());
-        take_queued(&mut self.client_calls, || inputs.client_calls.try_recv().ok());
+        while self.completions.len() < BATCH_MAX
+            && let Ok(completions) = inputs.completions.try_recv()
+        {
+            self.completions.push(completions);
+        }
+        take_queued(&mut inputs.peer, &mut self.peer_inputs);
+        take_queued(&mut inputs.client_calls, &mut self.client_calls);
     }
 
     fn len(&self) -> usize {
@@ -183,7 +188,7 @@ pub(crate) struct Server {
     pub flight: Flight,
     pub slow: SlowRequests,
     pub hot_keys: HotKeys,
-    pub calls: BTreeMap<CallId, (Key, ReplySender)>,
+    pub calls: HashMap<CallId, (Key, ReplySender)>,
     pub pauses: PauseDetector,
     pub admin_calls: BTreeMap<CallId, AdminCall>,
     pub listings: BTreeMap<CallId, RunningListing>,
@@ -360,14 +365,20 @@ impl Server {
                 if priority == Priority::Background {
                     self.peers.on_background_request(from, &message);
                 }
-                self.input_from(Input::Peer { from, message }, bytes.as_ref());
+                self.input_from(
+                    Input::Peer {
+                        from,
+                        message: *message,
+                    },
+                    bytes.as_ref(),
+                );
             }
             PeerInput::Stopping { node } => self.peers.on_stopping(node),
             PeerInput::TooOld { node } => self.peers.disconnect(node),
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => {
                 let ping = Message::Liveness(LivenessMessage::Ping);
-                self.peers.send(node, ping, Priority::Foreground);
+                self.peers.send(node, Box::new(ping), Priority::Foreground);
             }
         }
     }
@@ -504,6 +515,7 @@ impl Server {
                 Output::Listing(reply) => self.on_listing_part(reply, partial),
                 Output::Contact { node, contact } => self.peers.on_contact(node, &contact),
                 Output::Send { to, message } => {
+                    let message = Box::new(message);
                     self.slow.traces.on_send(to, &message, self.now.monotonic);
                     let priority = Priority::of(&message, |op| self.node.status().purpose_of(op));
                     self.peers.send(to, message, priority);
@@ -592,18 +604,17 @@ impl Server {
 
     fn on_suspected(&mut self) {
         if self.planted_bug == Some(PlantedBug::CallsRenumbered)
-            && let Some(oldest) = self.calls.keys().next()
+            && let Some(oldest) = self.calls.keys().min()
         {
             self.next_call = oldest.0 - 1;
         }
     }
 }
 
-fn take_queued<T>(batch: &mut Vec<T>, mut next: impl FnMut() -> Option<T>) {
-    while batch.len() < BATCH_MAX
-        && let Some(queued) = next()
-    {
-        batch.push(queued);
+fn take_queued<T>(channel: &mut mpsc::Receiver<T>, batch: &mut Vec<T>) {
+    // Polling an empty channel would replace the task's waker.
+    if !channel.is_empty() {
+        channel.recv_many(batch, BATCH_MAX - batch.len()).now_or_never();
     }
 }
 

@@ -18,6 +18,7 @@ use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, ListingError, Query, Span};
 use cartwheel_wire::index_key_fits;
 use cartwheel_wire::limits::{KEY_BYTES_MAX, TERM_BYTES_MAX};
+use prost::Message as _;
 
 use crate::content::{Content, Pair};
 
@@ -115,6 +116,17 @@ fn decode_integer(encoded: &[u8]) -> Bytes {
 /// Returns the index entries of a stored value: the names of the indexes and the encoded terms. If `data` is
 /// not a valid [`Content`], there are none.
 pub fn entries(data: &Bytes) -> Vec<(Bytes, Bytes)> {
+    /// The one field of a [`Content`] that matters here, without its content.
+    #[derive(prost::Message)]
+    struct Indexes {
+        #[prost(message, repeated, tag = "10")]
+        entries: Vec<()>,
+    }
+
+    // Every replica asks this for every write, and most values have no entries.
+    if Indexes::decode(&data[..]).is_ok_and(|indexes| indexes.entries.is_empty()) {
+        return Vec::new();
+    }
     let Ok(content) = Content::from_data(data) else {
         return Vec::new();
     };

@@ -47,6 +47,7 @@ use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Key, Record};
 use cartwheel_wire::{decode_key, is_delta};
+use foldhash::fast::RandomState;
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 
@@ -163,7 +164,7 @@ impl RecordChange {
 }
 
 /// The records of a batch, by their disk keys.
-pub type RecordChanges = IndexMap<Bytes, RecordChange>;
+pub type RecordChanges = IndexMap<Bytes, RecordChange, RandomState>;
 
 pub fn directory(dir: &Path) -> PathBuf {
     dir.join("engine")

@@ -26,7 +26,8 @@ pub(super) struct Queue {
 #[derive(Debug)]
 pub(super) struct Entry {
     pub id: MessageId,
-    pub message: Message,
+    /// Boxed, because an entry is moved several times.
+    pub message: Box<Message>,
     pub priority: Priority,
     charge: Charge,
     /// Set once sending has started. Only the first entry of a lane can have one.
@@ -81,7 +82,7 @@ impl Queue {
     }
 
     /// Adds `message`, and drops messages if that exceeds a limit.
-    pub fn push(&mut self, message: Message, priority: Priority) -> MessageId {
+    pub fn push(&mut self, message: Box<Message>, priority: Priority) -> MessageId {
         self.last_id += 1;
         let id = MessageId(self.last_id);
 

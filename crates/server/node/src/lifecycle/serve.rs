@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cartwheel_store::Store;
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::time::{Instant, timeout};
 
 use super::data_directory::rebuild;
@@ -41,6 +41,12 @@ pub enum ServeError {
     Failed(#[from] RunError),
     #[error("{} cannot be quarantined: {source}", data.display())]
     Quarantine { data: PathBuf, source: io::Error },
+}
+
+/// Runs `main` and all other tasks of `runtime`. Tokio's scheduler is generic, so it is compiled with the code that
+/// starts it, and the command's own crate is not optimized.
+pub fn block_on(runtime: &tokio::runtime::Runtime, main: LocalBoxFuture<'_, ()>) {
+    runtime.block_on(main);
 }
 
 /// Runs a node until `stop` completes.

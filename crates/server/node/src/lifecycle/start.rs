@@ -10,6 +10,7 @@ use std::time::Duration;
 use cartwheel_core::membership::{BootId, MemberStatus, base_name};
 use cartwheel_core::{BackgroundLimits, Boot, Node, Outbox};
 use cartwheel_store::StoreHandle;
+use foldhash::HashMap;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 
@@ -460,7 +461,7 @@ fn server(
         slow: SlowRequests::new(settings.file.slow_request_ms),
         admin_calls: BTreeMap::new(),
         listings: BTreeMap::new(),
-        calls: BTreeMap::new(),
+        calls: HashMap::default(),
         pauses,
         next_call: 0,
         storage_requests: Vec::new(),

@@ -11,6 +11,7 @@ use cartwheel_core::message::Message;
 use cartwheel_link::{HANDSHAKE_TIMEOUT, Priority, Received, Receiver};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc::error::SendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
@@ -45,7 +46,8 @@ pub(crate) enum PeerInput {
     Caller { caller: Caller, ip: IpAddr },
     Message {
         from: NodeId,
-        message: Message,
+        /// Boxed, because it is moved several times on its way to the core.
+        message: Box<Message>,
         /// The encoded message, or `None` if it was generated locally or received as a delta.
         bytes: Option<Bytes>,
         priority: Priority,
@@ -68,11 +70,15 @@ impl PeerInput {
     pub fn on_behalf_of(from: NodeId, message: Message) -> Self {
         Self::Message {
             from,
-            message,
+            message: Box::new(message),
             bytes: None,
             priority: Priority::Foreground,
             slot: None,
         }
+    }
+
+    fn is_large(&self) -> bool {
+        matches!(self, Self::Message { bytes: Some(bytes), .. } if bytes.len() >= LARGE_MESSAGE_BYTES)
     }
 }
 
@@ -273,19 +279,11 @@ async fn read_messages(
                 unknown_permit = None;
             }
         }
-        for mut input in inputs.drain(..) {
-            if let PeerInput::Message {
-                bytes: Some(bytes),
-                slot,
-                ..
-            } = &mut input
-                && bytes.len() >= LARGE_MESSAGE_BYTES
-            {
-                *slot = Arc::clone(&large_slots).acquire_owned().await.ok();
-            }
-            if inbox.peer_inputs.send(input).await.is_err() {
-                return Ok(End::Stopping);
-            }
+        if pass_on(&mut inputs, &inbox.peer_inputs, &large_slots)
+            .await
+            .is_err()
+        {
+            return Ok(End::Stopping);
         }
 
         if reader.read_buf(receiver.buffer()).await? == 0 {
@@ -293,6 +291,30 @@ async fn read_messages(
         }
         inbox.roster.on_heard(from);
     }
+}
+
+/// Moves `inputs` to the server task. Small ones reserve their room together, which is cheaper.
+async fn pass_on(
+    inputs: &mut Vec<PeerInput>,
+    server: &mpsc::Sender<PeerInput>,
+    large_slots: &Arc<Semaphore>,
+) -> Result<(), SendError<()>> {
+    let mut inputs = inputs.drain(..);
+    while !inputs.as_slice().is_empty() {
+        let upcoming = inputs.as_slice().iter().take(server.capacity().max(1));
+        let small = upcoming.take_while(|input| !input.is_large()).count();
+        if small > 0 {
+            for (permit, input) in server.reserve_many(small).await?.zip(&mut inputs) {
+                permit.send(input);
+            }
+        } else if let Some(mut large) = inputs.next() {
+            if let PeerInput::Message { slot, .. } = &mut large {
+                *slot = Arc::clone(large_slots).acquire_owned().await.ok();
+            }
+            server.reserve().await?.send(large);
+        }
+    }
+    Ok(())
 }
 
 fn decode_messages(
@@ -313,7 +335,7 @@ fn decode_messages(
                 if callee.accepts(&message) {
                     inputs.push(PeerInput::Message {
                         from,
-                        message,
+                        message: Box::new(message),
                         bytes: encoding,
                         priority,
                         slot: None,

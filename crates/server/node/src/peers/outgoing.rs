@@ -91,7 +91,7 @@ impl Peer {
     }
 
     /// Queues a message. If the queue is full, one message is dropped, possibly this one.
-    pub fn send(&self, message: Message, priority: Priority) {
+    pub fn send(&self, message: impl Into<Box<Message>>, priority: Priority) {
         self.with_sender(|sender| sender.push(message, priority));
         self.has_work.notify_one();
     }

@@ -126,7 +126,7 @@ impl Server {
 
         for member in status.cluster().active() {
             let ping = Message::Liveness(LivenessMessage::Ping);
-            self.peers.send(member, ping, Priority::Foreground);
+            self.peers.send(member, Box::new(ping), Priority::Foreground);
         }
     }
 }

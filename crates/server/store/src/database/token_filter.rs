@@ -51,7 +51,7 @@ impl TokenFilter {
     }
 
     pub fn may_be_large(&self, key: &[u8]) -> bool {
-        contains(&self.large, key)
+        self.has_large.load(Ordering::Relaxed) && contains(&self.large, key)
     }
 
     /// Returns whether a key may have a large record that this filter has not seen yet.

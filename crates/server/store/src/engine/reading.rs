@@ -18,8 +18,8 @@ impl Engine {
     /// Like [`read`](Self::read), but returns `None` unless the read is quick and needs no disk.
     pub fn read_from_memory(&self, key: &Key) -> Option<Siblings> {
         self.check_not_fenced().ok()?;
-        if let Some(record) = self.recent.get(key) {
-            return Some(record.siblings);
+        if let Some(siblings) = self.recent.siblings(key) {
+            return Some(siblings);
         }
         if !key_fits(key) {
             return None;

@@ -84,12 +84,12 @@ impl Default for RecentRecords {
 impl RecentRecords {
     /// Returns the record of `key`, as of the last commit, if it is cached.
     pub fn get(&self, key: &Key) -> Option<Record> {
-        let State {
-            records,
-            large_records,
-            ..
-        } = &mut *self.0.lock();
-        records.get(key).or_else(|| large_records.get(key)).cloned()
+        self.0.lock().get(key).cloned()
+    }
+
+    /// Like [`get`](Self::get), for only the state.
+    pub fn siblings(&self, key: &Key) -> Option<Siblings> {
+        self.0.lock().get(key).map(|record| record.siblings.clone())
     }
 
     /// Returns the number of commits so far, for [`note_read`](Self::note_read).
@@ -148,6 +148,10 @@ impl RecentRecords {
 }
 
 impl State {
+    fn get(&mut self, key: &Key) -> Option<&Record> {
+        self.records.get(key).or_else(|| self.large_records.get(key))
+    }
+
     /// Caches a record, and returns any large records that were evicted.
     fn insert(&mut self, key: &Key, record: Record) -> Vec<(Key, Record)> {
         if !has_large_value(&record.siblings) {

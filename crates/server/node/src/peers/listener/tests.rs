@@ -110,7 +110,7 @@ async fn a_call_for_another_generation_delivers_only_permitted_messages() {
     let Some(PeerInput::Message { message, .. }) = inputs.recv().await else {
         panic!("no message")
     };
-    assert_eq!(message, Message::Liveness(LivenessMessage::Ping));
+    assert_eq!(*message, Message::Liveness(LivenessMessage::Ping));
 }
 
 /// Calls as a process of n1 that states no release, and gossips a state in which it announces `own_address`.
@@ -268,4 +268,32 @@ async fn an_open_link_is_no_candidate_for_eviction() {
         ended = serve_peer(stream, from, &permit, &inbox) => panic!("the link has ended: {ended:?}"),
         _ = inputs.recv() => assert_eq!(permit.state(), ConnectionState::Busy),
     }
+}
+
+#[tokio::test]
+async fn inputs_keep_their_order_in_a_channel_that_is_smaller_than_a_read() {
+    let input = |number: u64| PeerInput::Message {
+        from: NodeId(number),
+        message: Box::new(Message::Liveness(LivenessMessage::Ping)),
+        bytes: (number % 7 < 2).then(|| vec![0; LARGE_MESSAGE_BYTES].into()),
+        priority: Priority::Foreground,
+        slot: None,
+    };
+    let mut inputs = Vec::from_iter((0..50).map(input));
+    let (server, mut received) = mpsc::channel(3);
+    let large_slots = Arc::new(Semaphore::new(1));
+
+    let receive = async {
+        for number in 0..50 {
+            let Some(PeerInput::Message {
+                from, bytes, slot, ..
+            }) = received.recv().await
+            else {
+                panic!("no message")
+            };
+            assert_eq!((from, slot.is_some()), (NodeId(number), bytes.is_some()));
+        }
+    };
+    let (passed, ()) = tokio::join!(pass_on(&mut inputs, &server, &large_slots), receive);
+    assert!(passed.is_ok() && inputs.is_empty());
 }

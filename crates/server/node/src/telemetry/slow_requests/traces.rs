@@ -6,7 +6,7 @@
 //! many requests, so the outputs it causes go to the request that has already used the same operation ID, or
 //! failing that, to the oldest request with that key.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, VecDeque};
 
 use cartwheel_core::id::{CallId, NodeId, OpId};
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
@@ -14,6 +14,7 @@ use cartwheel_core::ring::Token;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::Instant;
 use cartwheel_core::{Input, Key};
+use foldhash::HashMap;
 
 use super::{WaitReport, millis};
 use crate::telemetry::Operation;
@@ -22,9 +23,11 @@ const WAITS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Traces {
-    running: BTreeMap<CallId, Trace>,
+    running: HashMap<CallId, Trace>,
     by_token: BTreeSet<(Token, CallId)>,
-    owners: BTreeMap<WaitId, CallId>,
+    owners: HashMap<WaitId, CallId>,
+    /// The applied updates of requests, until their sync, oldest first.
+    unsynced: VecDeque<Ticket>,
     /// The cause of the core's next outputs.
     cause: Cause,
 }
@@ -49,8 +52,7 @@ struct Wait {
     ended_at: Option<Instant>,
 }
 
-/// `Update` sorts first, so that a single range covers all the waits that a sync completes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum WaitId {
     Update(Ticket),
     Read(Ticket),
@@ -122,17 +124,20 @@ impl Traces {
             Input::Storage(StorageCompletion::Applied {
                 ticket,
                 result: Ok(Ok(_)),
-            }) => self
-                .owners
-                .get(&WaitId::Update(*ticket))
-                .map_or(Cause::Other, |call| Cause::Request(*call)),
+            }) => match self.owners.get(&WaitId::Update(*ticket)) {
+                Some(call) => {
+                    self.unsynced.push_back(*ticket);
+                    Cause::Request(*call)
+                }
+                None => Cause::Other,
+            },
             Input::Storage(StorageCompletion::Applied { ticket, .. }) => {
                 self.end_wait(WaitId::Update(*ticket), None, now)
             }
             Input::Storage(StorageCompletion::Synced { through }) => {
-                while let Some((&id, _)) = self.owners.range(..=WaitId::Update(*through)).next() {
-                    self.end_wait(id, None, now);
-                    self.owners.remove(&id);
+                while let Some(ticket) = self.unsynced.pop_front_if(|ticket| *ticket <= *through) {
+                    self.end_wait(WaitId::Update(ticket), None, now);
+                    self.owners.remove(&WaitId::Update(ticket));
                 }
                 Cause::AnyRequest
             }
@@ -181,7 +186,8 @@ impl Traces {
     }
 
     fn add(&mut self, key: &Key, wait: Wait) {
-        let Some(call) = self.owner_of(key, wait.id) else {
+        let owner = self.owners.get(&wait.id).copied();
+        let Some(call) = owner.or_else(|| self.causing_request(key)) else {
             return;
         };
         let Some(trace) = self.running.get_mut(&call) else {
@@ -193,16 +199,15 @@ impl Traces {
             .iter()
             .any(|earlier| earlier.is_open(wait.id, wait.peer));
         if trace.key == *key && !is_repeated && trace.waits.len() < WAITS_MAX {
-            self.owners.insert(wait.id, call);
+            if owner.is_none() {
+                self.owners.insert(wait.id, call);
+            }
             trace.waits.push(wait);
         }
     }
 
-    /// Returns the request that already uses `id`, or else the one that has caused the current output.
-    fn owner_of(&self, key: &Key, id: WaitId) -> Option<CallId> {
-        if let Some(call) = self.owners.get(&id) {
-            return Some(*call);
-        }
+    /// Returns the request that has caused the current output.
+    fn causing_request(&self, key: &Key) -> Option<CallId> {
         match self.cause {
             Cause::Request(call) => Some(call),
             Cause::AnyRequest => self.oldest_with(key),

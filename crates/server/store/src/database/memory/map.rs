@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::ops::Bound;
 
+use foldhash::fast::RandomState;
 use indexmap::IndexMap;
 use indexmap::map::Entry;
 use parking_lot::Mutex;
@@ -18,7 +19,7 @@ use crate::system::yielding::{Turns, yielding};
 const COMPARISONS_PER_STEP: usize = 1_024;
 
 pub struct Map<V> {
-    entries: IndexMap<Slice, V>,
+    entries: IndexMap<Slice, V, RandomState>,
     /// A lower bound on the [`SortKey`] numbers of all keys.
     lowest: u64,
     order: Mutex<Order>,
@@ -57,7 +58,7 @@ impl<V> Default for Map<V> {
 impl<V> Map<V> {
     pub fn with_capacity(keys: usize) -> Self {
         Self {
-            entries: IndexMap::with_capacity(keys),
+            entries: IndexMap::with_capacity_and_hasher(keys, RandomState::default()),
             lowest: u64::MAX,
             order: Mutex::default(),
         }

@@ -31,7 +31,7 @@ impl<'a> Batch<'a> {
     pub fn new(engine: &'a Engine) -> Self {
         Self {
             engine,
-            records: RecordChanges::new(),
+            records: RecordChanges::default(),
             record_bytes: 0,
         }
     }
