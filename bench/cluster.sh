@@ -2,7 +2,13 @@
 # Compares three Cartwheel nodes with three processes that only replicate, on this machine. Both get the same
 # load in turn: first durable puts, then gets. See docs/operate/benchmarks.md for the environment variables.
 #
-#   bench/cluster.sh [--etcd] [OPTION...]      `--etcd` also compares with a three-member etcd; other options go to `cartwheel bench`
+#   bench/cluster.sh [OPTION...]
+#
+#   --etcd              also compare with a three-member etcd
+#   --baseline=BINARY   also compare with three nodes of another build
+#   --fresh             measure empty stores, instead of first filling them until they merge tables
+#
+# Other options go to `cartwheel bench`.
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/..")
 source "$root/ci/nodes.sh"
@@ -12,8 +18,14 @@ export CARTWHEEL_SET_FLIGHT_VALUES=${CARTWHEEL_SET_FLIGHT_VALUES:-none}
 
 peers=(replicator)
 options=()
+is_fresh=false
 for option; do
-  if [ "$option" = --etcd ]; then peers=(etcd replicator); else options+=("$option"); fi
+  case $option in
+    --etcd) peers=(etcd "${peers[@]}") ;;
+    --baseline=*) baseline=$(realpath -e "${option#*=}") && peers+=(baseline) ;;
+    --fresh) is_fresh=true ;;
+    *) options+=("$option") ;;
+  esac
 done
 
 build() { # build WORKSPACE TARGET_DIRECTORY PACKAGE: prints the path of the binary
@@ -35,7 +47,22 @@ trap 'stop_all; rm -rf "$dir"' EXIT
 
 addresses() { echo "127.0.0.1:$1,127.0.0.1:$(($1 + $2)),127.0.0.1:$(($1 + 2 * $2))"; } # addresses FIRST_PORT STEP
 
-start_nodes() { start_cluster "$cartwheel" "$dir/nodes.out" --data "$dir/nodes" --http-port "$port"; }
+# An empty store is cheaper than it will ever be again: it has no tables to look keys up in, or to merge.
+fill_until_merging() { # fill_until_merging HTTP_PORT
+  $is_fresh && return
+  echo "filling the stores until they merge tables" >&2
+  for _ in $(seq 100); do
+    "$cartwheel" bench "pb://$(addresses $(($1 - 11)) 10)" --workload insert --records 1 --warmup 0s --duration 3s >/dev/null 2>&1
+    if curl -fsS "http://127.0.0.1:$1/metrics" | grep '^cartwheel_store_merges[a-z_]* [1-9]' >/dev/null; then return; fi
+  done
+  echo "the stores have merged no tables within five minutes; --fresh measures them as they are" >&2
+  exit 1
+}
+
+start_nodes() {
+  start_cluster "$cartwheel" "$dir/nodes.out" --data "$dir/nodes" --http-port "$port"
+  fill_until_merging "$port"
+}
 
 compare() { # compare NAME COMMAND...
   for workload in insert read; do
@@ -71,7 +98,18 @@ compare_with_etcd() {
   compare "etcd $("$etcd" --version | sed -n 's/^etcd Version: //p')" "$etcd_bench" "$nodes" "$(addresses "$first" 1)"
 }
 
-# Use fresh nodes for each comparison, so that both clusters start empty.
+compare_with_baseline() {
+  local first=$((port + 50))
+  # Before 0.2.0, nodes record whole values by default.
+  local values=$CARTWHEEL_SET_FLIGHT_VALUES
+  if [[ $("$baseline" --version) == *" 0.1."* ]]; then values=whole; fi
+  CARTWHEEL_SET_FLIGHT_VALUES=$values start_cluster "$baseline" "$dir/baseline.out" --data "$dir/baseline" --http-port "$first"
+  fill_until_merging "$first"
+  start_nodes
+  compare "$("$baseline" --version)" "$cartwheel" bench --compare "$nodes" "pb://$(addresses $((first - 11)) 10)"
+}
+
+# New nodes for each comparison, so that all start from the same state.
 nodes=pb://$(addresses $((port - 11)) 10)
 for peer in "${peers[@]}"; do
   "compare_with_$peer"

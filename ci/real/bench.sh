@@ -19,5 +19,5 @@ if ! command -v "${ETCD:-etcd}" >/dev/null && command -v micromamba >/dev/null; 
   [ -x "$ETCD" ] || micromamba create -y -q -p "$target/etcd" -c conda-forge etcd >/dev/null
 fi
 export CARTWHEEL RUST_DRIVER REPLICATOR=$target/debug/cartwheel-replicator LOAD_FOR_ETCD=$target/debug/cartwheel-etcd-bench
-./cluster.sh --etcd --duration 500ms --warmup 100ms --rounds 1 --records 100 --clients 6 --timeout 1m >/dev/null
+./cluster.sh --etcd --fresh --baseline="$CARTWHEEL" --duration 500ms --warmup 100ms --rounds 1 --records 100 --clients 6 --timeout 1m >/dev/null
 python3 -B costs --quick --baseline "$CARTWHEEL" >/dev/null
