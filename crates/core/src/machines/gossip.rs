@@ -207,7 +207,9 @@ impl Gossip {
         }
 
         cx.env.cluster_digest = changed.digest();
-        cx.env.drops_receipts = changed.drops_receipts();
+        if changed.members != cx.env.cluster.members {
+            cx.env.drops_receipts = changed.drops_receipts();
+        }
         let before = core::mem::replace(&mut cx.env.cluster, Arc::new(changed));
         let after = Arc::clone(&cx.env.cluster);
         self.on_changed(cx, &before, &after);
@@ -245,7 +247,7 @@ impl Gossip {
         for bucket in after.newly_last_write_wins(before) {
             cx.event(Event::LastWriteWins { bucket });
         }
-        if !after.has_same_driver_metadata(before) {
+        if after.metadata != before.metadata && !after.has_same_driver_metadata(before) {
             cx.event(Event::MetadataChanged);
         }
 

@@ -111,10 +111,16 @@ impl InventoryKeeper {
         let me = cx.me();
         let inventory = cx.env.cluster.new_inventory(me, self.copies.clone());
         gossip.change(cx, |cluster| {
-            cluster.set_inventory(me, &inventory);
+            // Even a write that changes nothing would copy the metadata.
+            if cluster.metadata_of(&Author::Member.entry_name(me)) != Some(&inventory.encode().0) {
+                cluster.set_inventory(me, &inventory);
+            }
+
             // An operator's acceptance of incomplete copies is now part of this node's own list. If the
             // operator's entry stayed, it would also hide the next loss of data.
-            cluster.remove_inventory(Author::Operator, me);
+            if cluster.metadata_of(&Author::Operator.entry_name(me)).is_some() {
+                cluster.remove_inventory(Author::Operator, me);
+            }
         });
     }
 

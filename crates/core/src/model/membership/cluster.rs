@@ -151,7 +151,7 @@ impl Cluster {
         self.staged.merge(&other.staged);
         merge_entries(&mut self.props, &other.props, Register::merge);
         merge_entries(&mut self.types, &other.types, BucketType::merge);
-        merge_entries(&mut self.metadata, &other.metadata, Register::merge);
+        self.metadata.merge(&other.metadata);
         self.founding = self.founding.or(other.founding);
         self.fence = self.fence.max(other.fence);
         if other.ring.version() > self.ring.version() {

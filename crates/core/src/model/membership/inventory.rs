@@ -110,14 +110,14 @@ impl Cluster {
 
     /// Returns the partitions that `node` has if nothing was ever lost.
     pub(crate) fn presumed_copies(&self, node: NodeId) -> BTreeSet<Partition> {
-        let mut presumed = BTreeSet::new();
-        for partition in (0..self.ring.partitions()).map(Partition) {
-            let homes = self.ring.read_homes(partition, self.homes_per_get());
-            if homes.contains(&node) || self.has_received(node, partition) {
-                presumed.insert(partition);
-            }
-        }
-        presumed
+        let n = self.homes_per_get();
+        let is_presumed = |partition: &Partition| {
+            self.ring.read_homes(*partition, n).contains(&node) || self.has_received(node, *partition)
+        };
+        (0..self.ring.partitions())
+            .map(Partition)
+            .filter(is_presumed)
+            .collect()
     }
 
     /// Returns the copies on the latest store of `node` that an operator has accepted, and `node` has yet to

@@ -6,11 +6,13 @@
 //! same one of the two values.
 
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
+use core::ops::{Deref, DerefMut};
 
 use super::cluster::Cluster;
-use super::register::Register;
+use super::register::{Register, merge_entries};
 use crate::model::encodings::metadata::is_exempt_from_limits;
 use crate::model::id::NodeId;
 
@@ -36,7 +38,74 @@ impl fmt::Debug for MetadataValue {
 }
 
 /// The value of a removed entry is `None`.
-pub type Metadata = BTreeMap<Vec<u8>, Register<Option<MetadataValue>>>;
+type Entry = Register<Option<MetadataValue>>;
+
+/// A map of entries by name. Clones share it until one of them is borrowed mutably, which makes cloning,
+/// comparing and merging cheap.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub struct Metadata(Arc<BTreeMap<Vec<u8>, Entry>>);
+
+impl Metadata {
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Merges each entry, and shares the map of either side if that is the result.
+    pub(super) fn merge(&mut self, other: &Self) {
+        if self.covers(other) {
+            return;
+        }
+
+        if other.covers(self) {
+            *self = other.clone();
+        } else {
+            merge_entries(self, other, Register::merge);
+        }
+    }
+
+    /// Returns whether merging `other` would change nothing.
+    fn covers(&self, other: &Self) -> bool {
+        // Both maps are sorted, so each search continues where the last one ended.
+        let mut entries = self.iter();
+        let is_covered = |(name, theirs)| {
+            let ours = entries.find(|(own_name, _)| *own_name == name);
+            ours.is_some_and(|(_, ours)| ours >= theirs)
+        };
+        Arc::ptr_eq(&self.0, &other.0) || other.iter().all(is_covered)
+    }
+}
+
+impl Deref for Metadata {
+    type Target = BTreeMap<Vec<u8>, Entry>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Metadata {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        Arc::make_mut(&mut self.0)
+    }
+}
+
+impl fmt::Debug for Metadata {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl FromIterator<(Vec<u8>, Entry)> for Metadata {
+    fn from_iter<I: IntoIterator<Item = (Vec<u8>, Entry)>>(entries: I) -> Self {
+        Self(Arc::new(entries.into_iter().collect()))
+    }
+}
+
+impl<const LEN: usize> From<[(Vec<u8>, Entry); LEN]> for Metadata {
+    fn from(entries: [(Vec<u8>, Entry); LEN]) -> Self {
+        entries.into_iter().collect()
+    }
+}
 
 /// Why the metadata was not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -99,8 +168,7 @@ impl Cluster {
 }
 
 fn total_bytes(entries: &Metadata) -> usize {
-    let value_bytes =
-        |entry: &Register<Option<MetadataValue>>| entry.value.as_ref().map_or(0, |value| value.0.len());
+    let value_bytes = |entry: &Entry| entry.value.as_ref().map_or(0, |value| value.0.len());
     entries
         .iter()
         .filter(|(name, _)| !is_exempt_from_limits(name))
@@ -132,3 +200,33 @@ impl fmt::Display for MetadataError {
 }
 
 impl core::error::Error for MetadataError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn metadata(entries: &[(u8, u8)]) -> Metadata {
+        let entry = |&(name, count): &(u8, u8)| {
+            let count = u64::from(count % 3);
+            (
+                Vec::from([name % 4]),
+                Entry {
+                    count,
+                    ..Entry::default()
+                },
+            )
+        };
+        entries.iter().take(4).map(entry).collect()
+    }
+
+    cartwheel_laws::laws! {
+        fn merging_maps_merges_each_entry(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+            let mut expected = metadata(&a);
+            merge_entries(&mut expected, &metadata(&b), Register::merge);
+
+            let mut merged = metadata(&a);
+            merged.merge(&metadata(&b));
+            merged == expected
+        }
+    }
+}
