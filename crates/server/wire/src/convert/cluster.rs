@@ -14,6 +14,7 @@ use super::{
     Result, choice, codes, copy, decode_list, decode_nodes, from_code, narrow, out_of_range, present,
     required, to_code,
 };
+use crate::cluster::memo::Memo;
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{ADDRESS_BYTES_MAX, NAME_BYTES_MAX, NONCES_MAX, PARTITIONS_MAX};
 use crate::proto::{self, staged_change};
@@ -295,14 +296,8 @@ codes!(PHASES: Phase => proto::Phase { Copying, Switching });
 impl From<&Ring> for proto::Ring {
     fn from(ring: &Ring) -> Self {
         // Owners are encoded as indexes into the members, because there are many partitions but few owners.
-        let position: BTreeMap<NodeId, u32> = ring.members().iter().copied().zip(0..).collect();
-        let positions = |owners: &[NodeId]| {
-            owners
-                .iter()
-                .filter_map(|owner| position.get(owner))
-                .copied()
-                .collect()
-        };
+        let position = |owner: &NodeId| ring.members().partition_point(|member| member < owner) as u32;
+        let positions = |owners: &[NodeId]| owners.iter().map(position).collect();
 
         let next = ring.phase().zip(ring.next_homes());
         let len = ring.owners().len();
@@ -357,18 +352,16 @@ impl TryFrom<proto::Ring> for Ring {
 /// its preference lists take most of the time and memory of a decoded cluster.
 fn decode_shared_ring(encoded: proto::Ring) -> Result<Ring> {
     thread_local! {
-        static LAST: RefCell<Option<(proto::Ring, Ring)>> = const { RefCell::new(None) };
+        static LAST: RefCell<Memo<proto::Ring, Ring, 1>> = const { RefCell::new(Memo::new()) };
     }
 
     LAST.with_borrow_mut(|last| {
-        if let Some((last_encoded, ring)) = last
-            && *last_encoded == encoded
-        {
-            return Ok(ring.clone());
+        if let Some(ring) = last.find(|known| *known == encoded) {
+            return Ok(ring);
         }
 
         let ring = Ring::try_from(encoded.clone())?;
-        *last = Some((encoded, ring.clone()));
+        last.insert(encoded, ring.clone());
         Ok(ring)
     })
 }
