@@ -28,6 +28,8 @@ use crate::world::network::links::{Connection, Ends, Link, LinkOracle, Tracked};
 
 /// A socket blocks writes while this many bytes are unread by the peer.
 const SOCKET_BYTES_MAX: u64 = 4 << 20;
+/// The initial capacity of a write, which saves most from growing.
+const WRITE_BYTES_USUAL: usize = 256;
 
 /// A reason why the bytes on a connection cannot be turned into messages.
 #[derive(Debug, thiserror::Error)]
@@ -61,13 +63,13 @@ impl Simulator<'_> {
             let id = link.sender.push(message.clone(), priority);
             link.queued.insert(
                 id,
-                Tracked {
+                Box::new(Tracked {
                     message,
                     traffic,
                     sent_ns: now_ns,
                     turn,
                     recorded,
-                },
+                }),
             );
         });
     }
@@ -99,7 +101,7 @@ impl Simulator<'_> {
     /// Reports the messages that are already late, because the checkers must know about them when a request
     /// fails.
     pub fn note_late_messages(&mut self) {
-        for link in self.nodes.links.iter().flat_map(|links| links.by_ends.values()) {
+        for link in self.nodes.links.iter().flat_map(|links| links.iter()) {
             if let Some(sent_ns) = link.tracked().map(|tracked| tracked.sent_ns).min() {
                 let faults_ns = self.oracle.facts.queues.strained_until_ns();
                 self.network
@@ -128,7 +130,7 @@ impl Simulator<'_> {
         let limits = links.limits;
         let bandwidth_kib = self.scenario.network.bandwidth_kib;
 
-        match links.by_ends.remove(&ends) {
+        match links.take(ends) {
             Some(link) if Some(link.start) == start => return Some(link),
             Some(link) => {
                 for tracked in link.tracked() {
@@ -171,9 +173,8 @@ impl Simulator<'_> {
             }
         }
 
-        link.release_idle_memory();
         let links = self.nodes.links.as_mut().expect("the run has links");
-        links.by_ends.insert(link.ends, link);
+        links.put(link);
     }
 
     /// Returns when either end of the link next has work, and is not paused.
@@ -348,7 +349,7 @@ impl Simulator<'_> {
             return;
         }
 
-        let mut bytes = BytesMut::new();
+        let mut bytes = BytesMut::with_capacity(WRITE_BYTES_USUAL);
         let mut sent = Vec::new();
         link.sender.transmit(Instant(now_ns), &mut bytes, |id| {
             sent.extend(link.queued.remove(&id));
@@ -418,9 +419,7 @@ impl Simulator<'_> {
             return;
         }
 
-        let mut bytes = BytesMut::new();
-        connection.forward.take_arrived(now_ns, &mut bytes);
-        connection.receiver.push(bytes);
+        connection.receiver.push(connection.forward.take_arrived(now_ns));
         match self.deliver_messages(link.ends, connection) {
             Ok(()) => self.acknowledge_received(link),
             Err(ReceiveError::Link(LinkError::NoBase(_))) => self.close(link),
@@ -469,7 +468,7 @@ impl Simulator<'_> {
             } else {
                 None
             };
-            self.arrive(ends, tracked, delta_bytes, message);
+            self.arrive(ends, *tracked, delta_bytes, message);
         }
         Ok(())
     }
@@ -527,8 +526,7 @@ impl Simulator<'_> {
                 self.network.outages.hinder(link.ends, retry_ns);
                 link.oracle.on_obstacle(retry_ns);
             } else {
-                let mut bytes = BytesMut::new();
-                connection.backward.take_arrived(now_ns, &mut bytes);
+                let mut bytes = connection.backward.take_arrived(now_ns);
                 if let Err(error) = link.sender.on_bytes(Instant(now_ns), &mut bytes) {
                     self.close_undecodable(link, to, &error);
                     return;

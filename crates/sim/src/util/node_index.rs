@@ -42,6 +42,14 @@ impl NodeIndex {
         self.0 as usize
     }
 
+    /// Returns this node's entry in a list that grows as needed.
+    pub fn entry_in<T: Default>(self, list: &mut Vec<T>) -> &mut T {
+        if list.len() <= self.position() {
+            list.resize_with(self.position() + 1, T::default);
+        }
+        &mut list[self.position()]
+    }
+
     pub const fn number(self) -> u32 {
         self.0 + 1
     }

@@ -16,6 +16,9 @@ use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::world::network::{RETRANSMISSION_NS, Segment};
 
+/// The size of a cluster up to which idle links keep their buffers.
+const SMALL_CLUSTER_NODES_MAX: usize = 32;
+
 /// The sender and the receiver of a directed link.
 pub(crate) type Ends = (NodeIndex, NodeIndex);
 
@@ -23,8 +26,8 @@ pub(crate) type Ends = (NodeIndex, NodeIndex);
 #[derive(Debug)]
 pub(crate) struct Links {
     pub limits: Limits,
-    /// Boxed, because each event takes its link out of the map.
-    pub by_ends: BTreeMap<Ends, Box<Link>>,
+    /// Indexed by the positions of the sender and the receiver. Boxed, because each event takes its link out.
+    by_ends: Vec<Vec<Option<Box<Link>>>>,
 }
 
 /// One node's send queue for a peer, and the connection that drains it.
@@ -34,7 +37,8 @@ pub(crate) struct Link {
     /// The start count of the sending process.
     pub start: u32,
     pub sender: Sender,
-    pub queued: BTreeMap<MessageId, Tracked>,
+    /// Boxed, because a message moves from here to the connection, and is large.
+    pub queued: BTreeMap<MessageId, Box<Tracked>>,
     /// When the current connection attempt ends, and whether the peer will have responded by then.
     pub attempt: Option<(u64, bool)>,
     /// When the last connection attempt failed.
@@ -56,7 +60,7 @@ pub(crate) struct Connection {
     /// When few enough bytes are unsent for the socket to take more.
     pub writable_ns: u64,
     /// The messages fully written to `forward`, in order.
-    pub written: VecDeque<Tracked>,
+    pub written: VecDeque<Box<Tracked>>,
 }
 
 /// A message in flight from one core to another.
@@ -84,14 +88,38 @@ impl Links {
 
         Some(Self {
             limits,
-            by_ends: BTreeMap::new(),
+            by_ends: Vec::new(),
         })
+    }
+
+    pub fn get(&self, (from, to): Ends) -> Option<&Link> {
+        self.by_ends.get(from.position())?.get(to.position())?.as_deref()
+    }
+
+    pub fn take(&mut self, (from, to): Ends) -> Option<Box<Link>> {
+        self.by_ends
+            .get_mut(from.position())?
+            .get_mut(to.position())?
+            .take()
+    }
+
+    pub fn put(&mut self, mut link: Box<Link>) {
+        if self.by_ends.len() > SMALL_CLUSTER_NODES_MAX {
+            link.release_idle_memory();
+        }
+
+        let (from, to) = link.ends;
+        *to.entry_in(from.entry_in(&mut self.by_ends)) = Some(link);
+    }
+
+    /// Returns the links in the order of their ends.
+    pub fn iter(&self) -> impl Iterator<Item = &Link> {
+        self.by_ends.iter().flatten().filter_map(Option::as_deref)
     }
 
     /// Returns each message that is in a queue or a connection, with its sender and its receiver.
     pub fn messages(&self) -> impl Iterator<Item = (Ends, &Message)> {
-        self.by_ends
-            .values()
+        self.iter()
             .flat_map(|link| link.tracked().map(|tracked| (link.ends, &tracked.message)))
     }
 }
@@ -107,7 +135,7 @@ impl Link {
     }
 
     /// Frees the empty queues. A large cluster has a link for each pair of nodes, and nearly all are idle.
-    pub(crate) fn release_idle_memory(&mut self) {
+    fn release_idle_memory(&mut self) {
         if self.queued.is_empty() {
             self.queued.clear();
         }
@@ -124,6 +152,7 @@ impl Link {
             .iter()
             .flat_map(|connection| &connection.written)
             .chain(self.queued.values())
+            .map(Box::as_ref)
     }
 }
 
@@ -182,12 +211,14 @@ impl Pipe {
         let pieces = (total / PACKET_BYTES)
             .min(segment.transmission_ns / PIECE_NS)
             .max(1);
-        for piece in 1..=pieces {
+        for piece in 1..pieces {
             let pieces_left = pieces - piece + 1;
             let length = bytes.len() / pieces_left as usize;
             let arrival_ns = begins_ns + segment.transmission_ns * piece / pieces;
             self.segments.push_back((arrival_ns, bytes.split_to(length)));
         }
+        self.segments
+            .push_back((begins_ns + segment.transmission_ns, bytes));
     }
 
     pub fn next_arrival_ns(&self) -> Option<u64> {
@@ -204,11 +235,13 @@ impl Pipe {
         retry_ns
     }
 
-    pub fn take_arrived(&mut self, now_ns: u64, out: &mut BytesMut) {
+    pub fn take_arrived(&mut self, now_ns: u64) -> BytesMut {
         self.retransmissions = 0;
+        let mut arrived = BytesMut::new();
         while let Some((_, bytes)) = self.segments.pop_front_if(|(at_ns, _)| *at_ns <= now_ns) {
             self.bytes -= bytes.len() as u64;
-            out.extend_from_slice(&bytes);
+            arrived.unsplit(bytes);
         }
+        arrived
     }
 }

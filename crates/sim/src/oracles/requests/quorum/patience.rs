@@ -88,12 +88,9 @@ pub(super) fn may_seem_down(
         return true;
     };
     let ends = (NodeIndex::from_id(node), NodeIndex::from_id(home));
-    let is_connected = snapshot.links.is_none_or(|links| {
-        links
-            .by_ends
-            .get(&ends)
-            .is_some_and(|link| link.connection.is_some())
-    });
+    let is_connected = snapshot
+        .links
+        .is_none_or(|links| links.get(ends).is_some_and(|link| link.connection.is_some()));
     if status.cluster().is_gone(home) || !is_connected {
         return true;
     }
