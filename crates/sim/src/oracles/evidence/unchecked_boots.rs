@@ -3,10 +3,11 @@
 //! A copy of the disk from such a time looks like one that has served after a rollback. So a node on that copy
 //! has to rescue the writes of those boots, although they are older than the copy, and may have been deleted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use cartwheel_core::id::{NodeId, StoreId};
 
+use crate::util::node_index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Disk;
 
@@ -16,8 +17,8 @@ const GRACE_GOSSIP_INTERVALS: u64 = 5;
 #[derive(Debug, Default)]
 pub struct UncheckedBoots {
     periods: BTreeMap<StoreId, Vec<Period>>,
-    /// The nodes whose store's last period is still open.
-    open: BTreeMap<NodeId, OpenPeriod>,
+    /// For each node, the last period of its store, if that is still open.
+    open: Vec<Option<OpenPeriod>>,
 }
 
 /// The time from a start until the node has heard all members and delivered its hints. It can span several boots.
@@ -37,7 +38,8 @@ pub struct Period {
 struct OpenPeriod {
     store: StoreId,
     boot: u64,
-    heard: BTreeSet<NodeId>,
+    /// The other nodes that it has not heard, including those that are not members.
+    unheard: Vec<NodeId>,
     /// The last time at which the node had hints, or had not heard a member.
     unchecked_ns: u64,
 }
@@ -56,18 +58,20 @@ impl UncheckedBoots {
             last_commit: commits,
         });
 
+        let nodes = snapshot.processes.iter().map(|process| process.config.node);
         let open = OpenPeriod {
             store: disk.store,
             boot,
-            heard: [node].into(),
+            unheard: nodes.filter(|other| *other != node).collect(),
             unchecked_ns: snapshot.at_ns,
         };
-        self.open.insert(node, open);
+        *NodeIndex::from_id(node).entry_in(&mut self.open) = Some(open);
     }
 
     /// Called with each input of `node`. `heard` is its sender, if it is gossip.
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, heard: Option<NodeId>) {
-        let Some(open) = self.open.get_mut(&node) else {
+        let entry = NodeIndex::from_id(node).entry_in(&mut self.open);
+        let Some(open) = entry else {
             return;
         };
         let process = snapshot.process(node);
@@ -75,21 +79,23 @@ impl UncheckedBoots {
             period.last_commit = process.disk.log.written();
         }
 
-        open.heard.extend(heard);
-        let mut members = snapshot.remaining().map(|member| member.config.node);
-        if process.disk.hints() > 0 || members.any(|member| !open.heard.contains(&member)) {
+        if let Some(heard) = heard {
+            open.unheard.retain(|other| *other != heard);
+        }
+        let is_member = |other: &NodeId| !snapshot.process(*other).is_gone();
+        if open.unheard.iter().any(is_member) || process.disk.hints() > 0 {
             open.unchecked_ns = snapshot.at_ns;
         }
 
         let grace_ns = GRACE_GOSSIP_INTERVALS * process.config.gossip_interval.as_nanos() as u64;
         if snapshot.at_ns > open.unchecked_ns + grace_ns {
-            self.open.remove(&node);
+            *entry = None;
         }
     }
 
     /// Called when a client sends a write with W = 1, which any node may coordinate.
     pub fn on_write_with_w1(&mut self) {
-        for open in self.open.values() {
+        for open in self.open.iter().flatten() {
             if let Some(period) = self.periods.get_mut(&open.store).and_then(|all| all.last_mut()) {
                 period.first_boot_with_w1.get_or_insert(open.boot);
             }

@@ -13,13 +13,14 @@ use cartwheel_core::{AdminOp, Input};
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
+use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]
 pub struct StagedChangeOracle {
     /// The staged changes of each running node before its last input.
-    views: BTreeMap<NodeId, BTreeMap<NodeId, Change>>,
+    views: Vec<BTreeMap<NodeId, Change>>,
     /// The first change that an operator has requested for each member.
     requested: BTreeMap<NodeId, Change>,
     /// The members whose change an operator has committed, cleared or replaced.
@@ -44,7 +45,7 @@ impl StagedChangeOracle {
         };
 
         let staged = &cluster.staged.value;
-        let view = self.views.entry(node).or_default();
+        let view = NodeIndex::from_id(node).entry_in(&mut self.views);
         if view != staged {
             let before = std::mem::replace(view, staged.clone());
             // A node on a stale disk exchanges its cluster state for that of the members.
@@ -98,6 +99,6 @@ impl StagedChangeOracle {
 
     /// A crash may lose the changes that `node` has not saved.
     pub fn on_crash(&mut self, node: NodeId) {
-        self.views.remove(&node);
+        NodeIndex::from_id(node).entry_in(&mut self.views).clear();
     }
 }

@@ -16,6 +16,7 @@ use cartwheel_core::{AdminOp, AdminReply, Input, Output};
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
+use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -27,7 +28,7 @@ pub struct SavedStateOracle {
     /// peers, and repeats it.
     reports: BTreeMap<NodeId, RingVersion>,
     /// The operator's call that each node has handled last, unless it has had another input since.
-    latest_calls: BTreeMap<NodeId, CallId>,
+    latest_calls: Vec<Option<CallId>>,
     /// The cluster state that each earlier, unanswered call has produced.
     results: BTreeMap<(NodeId, CallId), Cluster>,
 }
@@ -38,12 +39,12 @@ impl SavedStateOracle {
         if let Input::Admin(request) = input
             && request.op != AdminOp::Plan
         {
-            self.latest_calls.insert(node, request.call);
+            *NodeIndex::from_id(node).entry_in(&mut self.latest_calls) = Some(request.call);
         }
     }
 
     fn note_result(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        if let Some(call) = self.latest_calls.remove(&node)
+        if let Some(call) = NodeIndex::from_id(node).entry_in(&mut self.latest_calls).take()
             && let Some(status) = snapshot.status(node)
         {
             self.results.insert((node, call), status.cluster().clone());

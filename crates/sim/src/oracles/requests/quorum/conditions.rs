@@ -113,13 +113,25 @@ fn is_justified_under(
     times: &Times,
     unmet: Option<UnmetCondition>,
 ) -> bool {
+    let justifies = |merge: &Merge| {
+        allows(policy, condition, &merge.state, times, unmet)
+            && !get.finds_own_attempt(&merge.state)
+            && has_quorum(policy, get, merge)
+    };
+
     // The merges of all subsets of the replies. Few differ, because most replies supersede each other.
     let mut merges = vec![Merge::default()];
     for (_, reply) in &get.answers {
+        // More replies cannot undo a justification, and the first one usually gives it.
+        if merges.iter().any(justifies) {
+            return true;
+        }
+
+        let digest = reply.digest();
         for index in 0..merges.len() {
             let state = merges[index].state.merge(reply, policy);
             let mut replies = merges[index].replies.clone();
-            replies.insert(reply.digest());
+            replies.insert(digest);
 
             match merges.iter_mut().find(|known| known.state == state) {
                 Some(known) => known.replies.extend(replies),
@@ -128,11 +140,7 @@ fn is_justified_under(
         }
     }
 
-    merges.iter().any(|merge| {
-        allows(policy, condition, &merge.state, times, unmet)
-            && !get.finds_own_attempt(&merge.state)
-            && has_quorum(policy, get, merge)
-    })
+    merges.iter().any(justifies)
 }
 
 /// The result of merging some replies.
