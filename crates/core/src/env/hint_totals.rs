@@ -6,7 +6,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::env::invariants::ends_of_tree;
+use crate::env::invariants::ends;
 use crate::io::config::HintTotal;
 use crate::model::id::NodeId;
 
@@ -65,7 +65,7 @@ impl HintTotals {
     }
 
     pub fn check_invariants(&self) {
-        for (_, total) in ends_of_tree(&self.0) {
+        for total in ends(self.0.values()) {
             assert!(total.keys > 0, "a home without hints has a total");
         }
     }

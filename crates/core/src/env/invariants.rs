@@ -4,8 +4,6 @@
 //! with the load or the cluster size. It looks at the two [`ends`] of a table, and scans only small tables. A
 //! stuck or leaked operation eventually becomes the oldest in its table, and is detected then.
 
-use alloc::collections::BTreeMap;
-
 use crate::env::cx::Env;
 use crate::env::deadlines::Timer;
 use crate::env::peer_requests::Requester;
@@ -63,18 +61,6 @@ pub(crate) fn ends<T>(
             entries.next()
         } else {
             entries.next_back()
-        }
-    })
-}
-
-/// Like [`ends`], but avoids the setup of a tree's iterator, which costs more than most checks.
-#[inline]
-pub(crate) fn ends_of_tree<K: Ord, V>(table: &BTreeMap<K, V>) -> impl Iterator<Item = (&K, &V)> {
-    (0..table.len().min(2)).filter_map(|end| {
-        if end == 0 {
-            table.first_key_value()
-        } else {
-            table.last_key_value()
         }
     })
 }

@@ -31,7 +31,7 @@ use core::time::Duration;
 use crate::env::background::{Admission, LastStep, RejectionPause};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
-use crate::env::invariants::{Inspection, ends, ends_of_tree};
+use crate::env::invariants::{Inspection, ends};
 use crate::env::peer_requests::Requester;
 use crate::env::pending_storage::Waiter;
 use crate::io::boundary::event::Event;
@@ -428,7 +428,7 @@ impl HintDelivery {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        for (&home, delivery) in ends_of_tree(&self.homes) {
+        for (&home, delivery) in ends(&self.homes) {
             if let Pass::Scanning { .. } = delivery.pass {
                 assert!(
                     node.may_await_store(|waiter| *waiter == Waiter::HintScan { home }),

@@ -157,6 +157,8 @@ impl fmt::Debug for Key {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec::Vec;
+
     use super::*;
     use crate::model::canonical::digest;
 

@@ -1,3 +1,5 @@
+use alloc::vec::Vec;
+
 use super::*;
 
 const START_US: u64 = 1 << 50;

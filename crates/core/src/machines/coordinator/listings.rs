@@ -30,7 +30,7 @@ use self::homes::Homes;
 use self::reader::{ListingGet, Reader};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
-use crate::env::invariants::{Inspection, ends, ends_of_tree};
+use crate::env::invariants::{Inspection, ends};
 use crate::env::pending_storage::LocalScan;
 use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
@@ -233,7 +233,7 @@ impl Listings {
             self.running.len() <= LISTINGS_MAX as usize,
             "too many listings are running"
         );
-        for (call, listing) in ends_of_tree(&self.running) {
+        for (call, listing) in ends(&self.running) {
             assert!(
                 node.has_timer(listing.expires_at, Timer::Listing(*call)),
                 "a listing has no timer"

@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use super::put::PutRequest;
 use crate::env::cx::{Caller, Cx, WAITING_VALUE_BYTES_MAX};
 use crate::env::deadlines::Timer;
-use crate::env::invariants::{Inspection, SCAN_ENTRIES_MAX, ends_of_tree};
+use crate::env::invariants::{Inspection, SCAN_ENTRIES_MAX, ends};
 use crate::io::message::envelope::Message;
 use crate::io::message::forward::ForwardMessage;
 use crate::io::quorum::Needs;
@@ -105,7 +105,7 @@ impl Offers {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        for (ticket, Offer { until, .. }) in ends_of_tree(&self.by_ticket) {
+        for (ticket, Offer { until, .. }) in ends(&self.by_ticket) {
             assert!(
                 node.has_timer(*until, Timer::Offer(*ticket)),
                 "an offer has no timer"

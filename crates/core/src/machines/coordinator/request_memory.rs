@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
 use super::recent_puts::{PUTS_MIN, RecentPuts, Retention};
-use crate::env::invariants::ends_of_tree;
+use crate::env::invariants::ends;
 use crate::io::boundary::Answer;
 use crate::io::quorum::Needs;
 use crate::model::id::{OpId, RequestId};
@@ -141,7 +141,7 @@ impl RequestMemory {
             self.answers_bytes <= ANSWERS_BYTES_MAX,
             "the remembered responses exceed their limit"
         );
-        for (_, status) in ends_of_tree(&self.running) {
+        for status in ends(self.running.values()) {
             assert!(
                 matches!(status, RequestStatus::Running(op) if is_running(*op)),
                 "a put that has ended is remembered as running"

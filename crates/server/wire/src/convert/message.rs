@@ -11,13 +11,12 @@ use cartwheel_core::message::{
 };
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Digest;
-use prost::Message as _;
 
 use super::{
     Result, checked_items, choice, decode_all, decode_list, encode_all, from_halves, narrow, out_of_range,
     present, required, to_halves, to_nanos,
 };
-use crate::cluster::decode_cluster;
+use crate::cluster::{cluster_bytes, decode_cluster};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{KEYS_PER_STEP_MAX, NODES_MAX, OPS_IN_TRANSIT_MAX};
 use crate::proto;
@@ -374,13 +373,10 @@ impl From<&MembershipMessage> for proto::Membership {
                 nonce,
                 is_proven,
             }),
-            MembershipMessage::State { cluster, ready } => {
-                let cluster = proto::Cluster::from(cluster.as_ref()).encode_to_vec().into();
-                Body::State(proto::ClusterState {
-                    cluster,
-                    ready: *ready,
-                })
-            }
+            MembershipMessage::State { cluster, ready } => Body::State(proto::ClusterState {
+                cluster: cluster_bytes(cluster),
+                ready: *ready,
+            }),
         };
         Self { body: Some(body) }
     }

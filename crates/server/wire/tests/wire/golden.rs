@@ -537,7 +537,7 @@ pub fn cluster() -> Cluster {
         fence: 5,
         props: BTreeMap::new(),
         types: BTreeMap::new(),
-        metadata: BTreeMap::new(),
+        metadata: Default::default(),
     }
 }
 
