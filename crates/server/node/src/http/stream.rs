@@ -12,7 +12,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use cartwheel_riak::ErrorCode;
-use http::header::CONNECTION;
+use http::header::{CONNECTION, CONTENT_LENGTH};
 use http::{HeaderValue, StatusCode};
 use http_body_util::{Either, Full};
 use hyper::body::{Body, Frame};
@@ -110,7 +110,9 @@ impl ApiResponse {
         if let Ok(value) = message.parse() {
             *header = value;
         }
-        *response.body_mut() = (message + "\n").into();
+        let body = message + "\n";
+        response.headers_mut().insert(CONTENT_LENGTH, body.len().into());
+        *response.body_mut() = body.into();
     }
 
     /// Returns the code of an error response. A missing key or page is no error.
@@ -251,6 +253,22 @@ mod tests {
             permit,
             state: ConnectionState::Idle,
         }
+    }
+
+    #[test]
+    fn a_replaced_message_has_its_own_length() {
+        let original = http::Response::builder()
+            .header("x-cartwheel-error", "short")
+            .header(CONTENT_LENGTH, 6)
+            .body(Bytes::from("short\n"));
+        let mut response = ApiResponse::Whole(original.expect("a response"));
+        response.replace_message("much longer".to_owned());
+
+        let ApiResponse::Whole(response) = response else {
+            unreachable!()
+        };
+        assert_eq!(response.body(), "much longer\n");
+        assert_eq!(response.headers()[CONTENT_LENGTH], "12");
     }
 
     #[tokio::test]
