@@ -1,5 +1,5 @@
 //! Compares the speed of the simulator with the bare event loop, madsim and turmoil: `just bench`.
-//! `docs/design/simulator-speed.md` explains the results.
+//! `docs/measurements.md` has the results.
 //!
 //! The simulators' rounds are interleaved, so that noise from other programs affects all of them alike. Only
 //! ratios within one run are meaningful.

@@ -52,6 +52,9 @@
 //! [`Boot`], and never depends on the order of a hash table or on floating-point numbers. Therefore **within
 //! one build, the same inputs at the same times give the same outputs on every platform.**
 //!
+//! The simulator and the flight recorder rely on this. `ci/lint/core-is-pure.sh` and this crate's `clippy.toml`
+//! enforce it.
+//!
 //! The driver has three duties:
 //!
 //! 1. Carry out the outputs in order.

@@ -1,4 +1,19 @@
-//! Drills that a seed draws, and the campaign that runs them (`docs/design/drills.md`).
+//! Drills that a seed draws, and the campaign that runs them.
+//!
+//! - **The cluster:** a layout of the fixed drills, six nodes in two sites, or three in three. N is 2, 3 or 5.
+//!   Its past can have restarts, a changed `ttl` and a raised `n_val`.
+//! - **The event:** its severity, a duration of up to ten minutes, and whether its node has clients. Two in five
+//!   drills have a pair: overlapping or back-to-back outages, an outage during a join or a recovery, a site cut
+//!   off, or all nodes losing power for up to a minute.
+//! - **The traffic:** that of the fixed drills, with more false conditions and repeated deletes. Also, up to 48
+//!   clients share a set, a counter and a map (`sharing.rs`). A put whose error says that nothing was done must
+//!   leave no key.
+//!
+//! The final state must always be exact. Before that, only the planned faults excuse an answer (`excuses.rs`).
+//! With N of 3 or more, a single event excuses no failed call and no wrong answer. A node that was cut off may
+//! refuse an attempt until it has heard its peers again (`detection_time`), but the client's retry must succeed.
+//!
+//! Each seed also runs one of the loads in `loads.rs`.
 
 mod application;
 mod budgets;

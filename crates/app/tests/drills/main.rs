@@ -1,4 +1,22 @@
-//! Drills: the shipped settings and client, steady traffic, and one ordinary event (`docs/design/drills.md`).
+//! Drills: the shipped settings and client, steady traffic, and one ordinary event.
+//!
+//! The swarm uses unusual settings and many faults, so it needs many exemptions. A drill needs almost none.
+//! `docs/contribute/testing.md` has the commands.
+//!
+//! - **Layouts:** three nodes; five; six in three sites, 70 ms apart; three, of which one is 150 ms away. Clients
+//!   are near every node, so a request can overtake the replication of the one before it.
+//! - **Events:** one failure of a node, link, disk or clock, a membership change, or a rolling restart. The seed
+//!   picks the node, the duration and the moment.
+//! - **Traffic:** values, all data types, deletes, conditions, expiry, index queries and listings. The buckets
+//!   keep siblings, because one that keeps a single value trusts clocks.
+//!
+//! Each key has one client, which sends one request at a time. So every call must succeed, and every answer must
+//! match an in-memory map. A query must reflect the writes that were acknowledged five seconds before it. If an
+//! attempt of a conditional put gets no response, and the retry finds the condition false, that counts as the
+//! expected rejection.
+//!
+//! The simulator's checkers run too. They may use only the exemption `coordinator_failed`, for an attempt that
+//! the client then retries successfully.
 
 mod costs;
 mod drawn;

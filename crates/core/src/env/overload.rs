@@ -7,6 +7,29 @@
 //! - While the cluster is busy, extra work on account of replicas that are merely slow has a
 //!   [budget](RetryBudget).
 //! - A write that times out before the store has started it is dropped (`coordinator/put.rs`).
+//!
+//! # Admission
+//!
+//! A node rejects work as a fallback above a quarter of `storage_wait_max`, new requests above half, and the
+//! replication of a put only at the full limit. For example, with the default of one second, a node whose disk is
+//! 600 ms behind refuses new requests, but still stores its copy of a put that another node has accepted. The
+//! default is a fifth of the request timeout, because a put waits three times: at the coordinator, at a replica,
+//! and for the replica's sync.
+//!
+//! Another node takes the rejected work, so one slow disk fails no request that the other nodes can serve. If no
+//! node takes a new request, the client gets `overload`, and nothing was applied. A get asks fallbacks in place
+//! of one home that rejects it. If it needs several such homes, a busy node answers `overload`.
+//!
+//! # The budget
+//!
+//! Extra work is a resend, a read repair, or a fallback or hint for a node that is late but not silent. The
+//! budget never fails a request: a silent node is always replaced, a request past half its timeout may try
+//! everything, and a replica that has not stored a put within the request timeout gets its hint.
+//!
+//! # Deadlines
+//!
+//! A put that has spent half of its time in the queue of its coordinator's store moves to another node. Once a
+//! put has a dot, it continues even after its deadline, because the replicas must converge.
 
 mod store_queue;
 

@@ -2,6 +2,13 @@
 //!
 //! The core never reads a record to modify it and write it back. Instead it sends an [`Update`] to the store,
 //! which calls [`Update::apply`] on the stored record and writes the result.
+//!
+//! Because an update is a pure function, the store can report separately when it is visible and when it is
+//! durable. A put can therefore be replicated while its coordinator is still syncing, and one sync covers many
+//! puts.
+//!
+//! A key's hints are part of its record. They need no second copy of the value, and a crash cannot separate a
+//! write from its hint.
 
 mod coordinate;
 #[cfg(test)]

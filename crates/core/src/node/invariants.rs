@@ -1,5 +1,9 @@
 //! The invariants of a node: those of each state machine, and that finished operations leave nothing in the
 //! shared tables.
+//!
+//! Production nodes skip these checks, but keep the assertions about their own decisions, such as that a put has
+//! one coordinator. No external input may trigger those. Most bugs in such rules would lose a write only after a
+//! second fault, so an assertion reveals them much sooner.
 
 use super::{Machines, Node};
 use crate::env::deadlines::Timer;

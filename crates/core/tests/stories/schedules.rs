@@ -1,4 +1,25 @@
-//! Exhaustive search of all schedules of small stories, up to a few deviations (`docs/design/schedules.md`).
+//! Exhaustive search of all schedules of small stories, up to a few deviations.
+//!
+//! The simulator samples large runs. This search instead runs the real core through *all* schedules up to a
+//! bound, and so finds the fewest faults that cause a failure. `docs/design/exact-limits.md` has the results.
+//!
+//! A *story* is a few actions on one key. It runs as *steps*: a node reads a request, applies an update, syncs,
+//! sends a message or responds. Steps run in order unless the schedule inserts a *deviation*:
+//!
+//! - A message is lost, overtaken, or held until the faults end. A response is lost.
+//! - A disk hangs. A node is paused, killed, restarted, cut off from its peers, or loses power.
+//! - One clock jumps a day ahead or back, and stays wrong.
+//!
+//! All but overtaking count as faults. They last until the story ends, or until an attempt fails with fewer than
+//! two healthy nodes. Then the cluster heals, and a client reads through each node. Clients follow the Rust
+//! client's retry rule, and with one fault they must succeed. A node that resumes from a pause drops abandoned
+//! requests.
+//!
+//! The tests try one deviation at every step, and up to two at the steps that decide who learns of a write.
+//! `CARTWHEEL_DEVIATIONS=3` allows one more.
+//!
+//! The search omits ring changes, lost disks, maps and buckets that keep no siblings. Gossip, failure detection
+//! and tree comparisons fail only with their node. The ring has eight partitions.
 
 mod client;
 mod deviation;

@@ -2,7 +2,7 @@
 //!
 //! [`run`] sends requests to a cluster and measures it. [`compare`] measures two clusters in turn. A
 //! [`Workload`] defines the mix of operations, [`Popularity`] and [`Sizes`] define the records, and a
-//! [`Loop`] decides when requests are sent. The manual for users is `docs/operate/benchmarks.md`.
+//! [`Loop`] decides when requests are sent. The manual for users is `docs/operate/sizing.md`.
 //!
 //! Each thread has its own connections and event loop (`worker`), and takes due times from a shared
 //! `schedule::Schedule`. An `operation::RequestGenerator` creates the requests, a [`Session`] encodes them,

@@ -10,7 +10,12 @@
 //! [`History::check`], in `reading.rs`, compares those fates with an actual [`Reading`].
 //!
 //! A key holds either plain values, which puts store, or a data type (a CRDT such as a counter, set or map),
-//! which each [`Change`] updates in part. `docs/design/specification.md` summarizes the rules.
+//! which each [`Change`] updates in part.
+//!
+//! A write is one execution of a request, so a retry that a node did not recognise is a second write with the
+//! same name. Wherever the rules allow either outcome, `docs/design/exact-limits.md` documents a limit. The
+//! simulator applies the same rules to data types (its oracle `Merged`), at a cost that is quadratic in the
+//! number of a key's writes.
 //!
 //! ```
 //! use cartwheel_spec::{Action, History, Reading, Write};

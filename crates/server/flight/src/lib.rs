@@ -6,6 +6,18 @@
 //! input. The [`Recorder`] runs in the node: it collects the inputs, and a dedicated thread writes them.
 //! [`find`] and [`re_execute`] read recordings.
 //!
+//! An input is recorded before the core sees it, so one that causes a panic is included. The server task encodes
+//! it immediately, which is cheaper than keeping it for the thread that compresses and writes.
+//!
+//! The recorder deletes its oldest files, because the latest events matter most after an incident. A boot that
+//! has lost its beginning can be read but not replayed. There are no snapshots of the core, because every state
+//! machine would need an encoding that changes with the code.
+//!
+//! Inputs say little without re-execution: results are outputs, and a storage completion does not name its key.
+//! So the recorder also writes *summaries*, which pair each request with its result. It does so from the start,
+//! so that the remaining files stay useful when the first one is deleted. By default it writes nothing else,
+//! because inputs would keep deleted values on the disk, and a busy node outgrows its first file within minutes.
+//!
 //! # Format
 //!
 //! A recording is a directory of *segments* named `NNNNNN.rec`. The numbering continues across restarts. A

@@ -11,6 +11,16 @@
 //!
 //! The text and layout of responses follow recordings of Riak KV 3.2.3 (in `lab/testkit`), because client
 //! libraries depend on them.
+//!
+//! Where there is no recording, they follow Riak's source. `just riak-clients` runs the test suites of public
+//! clients. These details are easy to break:
+//!
+//! - A write gets 406 only before it is applied, if the client asks for the object back but does not accept the
+//!   content type that it sent. Siblings cause a 406 only on reads.
+//! - A sibling tombstone that is requested by its tag has `X-Riak-Deleted: true`.
+//! - For index queries and data types, a timeout of 0 means the default.
+//! - In a change to a data type, an option of 0 means "not set", because the Go client sends that.
+//! - A request may have 1,000 headers, because each metadata field is a header.
 
 pub mod content;
 pub mod datatype;

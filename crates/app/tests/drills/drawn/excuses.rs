@@ -1,4 +1,9 @@
 //! When the design allows less than an exact answer. This follows from the plan, never from a node's error.
+//!
+//! An excuse lasts until the nodes have had time to reconnect, and the campaign counts its uses. While a request
+//! may lack a majority of the homes, keys with one client are only read, so deletes and conditions are not tested
+//! then. While it may lack W nodes, a failed write is retried, and must count once. A query may also fail if two
+//! restarts fall into it.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Drills that only measure figures, with more keys or requests than the exact model can afford.
+//! Drills that only measure figures, with more keys or requests than the exact model can afford, or with a
+//! pair of faults that it would excuse.
 
 use cartwheel_sim::report::Traffic;
 use cartwheel_sim::scenario::Counter;

@@ -4,6 +4,11 @@
 //! waiting very long. The duration of a step, however, reflects how fast and how busy the nodes are right
 //! now, so a proportional pause leaves most of the time to clients on any machine. It also works on a joining
 //! node, which coordinates no requests and so has no latencies to measure.
+//!
+//! While requests arrive and a latency target is set, a transfer pauses after each step for
+//! `background_pause_factor` times the step's duration. Smaller steps would lower the latency of clients, but
+//! slow transfers down. If no request has arrived during a quick step, the next one is larger, which saves round
+//! trips and syncs. The values of one step are also limited in size, so that they fit into the send queue.
 
 use core::time::Duration;
 

@@ -16,6 +16,10 @@
 //! with every other home in turn. Fetched records are persisted, so only the comparison has to be repeated
 //! after a crash.
 //!
+//! Every step is bounded in size, and times out after the request timeout. If a repair times out without
+//! progress, the next one for that peer and partition gets twice as long, so that a large record eventually
+//! crosses a slow link.
+//!
 //! Before each step, the leader waits until the [background budget](crate::env::background) admits it. The peer
 //! never delays the leader, but charges the work to its own background budget.
 

@@ -10,7 +10,7 @@
 //! 4. This module passes the entries to the caller, part by part.
 //!
 //! Pages are requested only while the caller waits for a part. So a caller that stops reading only costs
-//! memory, about one page for each node.
+//! memory, about one page for each node, and one of the `LISTINGS_MAX` slots until it disconnects or times out.
 
 mod cover;
 mod findings;

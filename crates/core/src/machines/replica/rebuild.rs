@@ -10,6 +10,8 @@
 //!
 //! If this node is not a home of the key, it was only a fallback, and deletes the damaged record. If the key
 //! has no other home, the record is left for an operator to deal with.
+//!
+//! The hints and the actor of a damaged record are lost, because no other node stores them.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

@@ -8,6 +8,10 @@
 //! Each member reports the [stages](CopyStage) of a *round* in turn, and starts on one only when all have
 //! reported the one before. After the last, the fence and the versions of the properties are recorded. Any later
 //! change of these properties starts another round, because a concurrent change that lost may have lowered `n_val`.
+//!
+//! Each stage narrows down where an old key can be. Once all members have *adopted* the properties, no more old
+//! keys are written. Once all have *drained* their hints, every old key is on a home. Once all have *compared*
+//! their data, it is on all its homes, and a majority is enough for a listing.
 
 use alloc::vec::Vec;
 

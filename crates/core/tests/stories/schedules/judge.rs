@@ -20,7 +20,7 @@ pub enum Guarantee {
     Invariants,
 }
 
-/// The accepted cases in which a value that should be gone is present. `docs/design/schedules.md` explains
+/// The accepted cases in which a value that should be gone is present. `docs/design/exact-limits.md` explains
 /// why they remain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exemption {

@@ -1,6 +1,10 @@
 //! Compares the real records of one key with the specification, in seeded histories that combine all
 //! features.
 //!
+//! A history consists of requests, merges, expiry, restarts and reaping, and is checked after every step. Some
+//! histories change only one element or field, so that their requests conflict more often, and some of those
+//! consist mostly of retries. Long histories also check that only restarts make an empty key grow.
+//!
 //! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short and the longest histories. A failure is
 //! shrunk and printed as a list of steps.
 

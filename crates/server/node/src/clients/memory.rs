@@ -2,6 +2,15 @@
 //!
 //! A request reserves bytes before it reads a body or a value, and keeps them until its response is sent. If
 //! they are not free, it waits for its turn, and is then refused as overloaded.
+//!
+//! Bodies announce their size, but stored values do not, so a get reserves a guess (`admission.rs`). A page of an
+//! export, import or rollback divides its memory among its gets in the same way. The store knows which keys have
+//! had a large record. Requests for those wait for memory at once, and a node reads only a few such records at a
+//! time, also for its peers.
+//!
+//! A put that returns siblings from another node cannot know their size, and cannot be repeated. Such responses
+//! may take half the budget again. Beyond that they are dropped, which leaves the client in doubt, as a timeout
+//! does: HTTP answers 503, and protocol buffers close the connection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

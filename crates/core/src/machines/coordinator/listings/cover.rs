@@ -1,4 +1,21 @@
 //! Merges the sorted entries of a quorum of each partition's homes, and replaces the homes that fail.
+//!
+//! If a home is late by the replica timeout, another takes over from the last merged entry. If the majority needs
+//! the late home, the listing waits for it:
+//!
+//! | the home | is given up |
+//! |---|---|
+//! | refuses connections | at once |
+//! | runs, but refuses its pages | after `TIMEOUTS_MAX` replica timeouts |
+//! | runs, but its pages do not arrive | after the request timeout, because this node's own link can be slow |
+//! | is silent | once it is unreachable, unless a network partition has just begun to heal |
+//!
+//! Without a majority, the listing fails, because the other homes may have acknowledged any number of writes.
+//! Only a request with a lower `pr` continues with the homes that are left. A bucket's properties cannot ask for
+//! that: whoever set `r = 1` to make gets fast has not agreed to lists that lack keys.
+//!
+//! After a raise of `n_val`, an old key may be only on its first home. Until a copy round has ended, a listing of
+//! that bucket therefore also fails if such a home falls silent before a get has decided about one of its keys.
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;

@@ -3,6 +3,24 @@
 //! A get of the key shows which home is right, and repairs the other. The core cannot parse values, so the
 //! store then says which index terms the result has. A disputed bucket is settled by listing its first
 //! key. A home that is often wrong is replaced by another, which costs less than many gets.
+//!
+//! Say that n3 was down while `tea` was deleted and `rice` was written, and that n1 is down now:
+//!
+//! | key | n2 | n3 | result |
+//! |---|---|---|---|
+//! | `milk` | has it | has it | listed |
+//! | `rice` | has it | | the get finds a value: listed |
+//! | `tea` | | has it | the get finds a tombstone: not listed |
+//!
+//! If the get finds nothing, not even a tombstone, it waits for the remaining homes, for up to half of its time.
+//! Without a reply from a home that listed the entry, the entry stays.
+//!
+//! A bucket is disputed if too few nodes name it, or if it has fewer homes than its type. Other buckets are not
+//! checked, because that takes a round trip for each. So a bucket without keys stays in the list while a majority
+//! of the nodes have each missed the delete of a different key.
+//!
+//! The number of gets in flight follows the size of the last values, because sizes are not known in advance. A
+//! run of large values after small ones is therefore read `CHECKS_MAX` at a time, once.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
