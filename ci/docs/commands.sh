@@ -70,6 +70,7 @@ cartwheel() {
   # `dev` runs until the end of the page. If it fails, stop, because later commands could reach someone else's
   # cluster.
   start_cluster "$work/bin/cartwheel" dev.log "${@:2}" 2>&3 || { echo "$page: cartwheel $*" >&3; exit 1; }
+  cat dev.log
 }
 
 cargo() {
@@ -137,7 +138,7 @@ page() { # page FILE: must run in a subshell, which exits at the end of the page
   trap stop_all EXIT
 
   if [[ $commands =~ 8098|cartwheel\ (cluster|admin)|--flight && ! $commands =~ (cartwheel|--)\ dev ]]; then
-    cartwheel dev --tls --data .
+    cartwheel dev --tls --data . >/dev/null
   fi
   if [[ $commands =~ cluster\ join ]]; then # The page describes how to write the configuration of n4 and start it.
     cartwheel dev add --data . >/dev/null
