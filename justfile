@@ -86,12 +86,12 @@ aim *options:
 fuzz seeds="0..1000":
     ci/sim/fuzz.sh {{seeds}}
 
-# Run every ordinary event in every layout, or only the drills with `name` in theirs (docs/design/drills.md).
+# Run every ordinary event in every layout, or only the drills with `name` in theirs (docs/contribute/testing.md).
 [group("simulate")]
 drills seeds="0..20" name="" settings="":
     TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SETTINGS={{quote(settings)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} {{optimized}} --test drills -- --ignored no_wrong_answer
 
-# Run the drills that these seeds draw, and count the failures of each kind (docs/design/drills.md).
+# Run the drills that these seeds draw, and count the failures of each kind (docs/contribute/testing.md).
 [group("simulate")]
 drawn-drills seeds="0..100" words="" settings="":
     TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SETTINGS={{quote(settings)}} CARTWHEEL_DRILLS={{quote(words)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} {{optimized}} --test drills -- --ignored drawn::campaign
@@ -136,7 +136,7 @@ exemptions: (digests "exemptions")
 accept-cost reason:
     binary=$(ci/binary.sh) && ci/real/cost.py "$binary" --accept {{quote(reason)}}
 
-# Check the budgets of the drills, and update the table in docs/operate/failure-costs.md.
+# Check the budgets of the drills, and update the tables in crates/app/tests/drills/costs.md.
 [group("regenerate")]
 costs:
     CARTWHEEL_UPDATE=1 {{optimized}} --test drills -- --ignored costs::
@@ -177,33 +177,33 @@ site:
 bench *options:
     cd bench && cargo run --release --locked -- {{options}}
 
-# Compare three nodes with a bare replicator, and with `--etcd` also with etcd (docs/operate/benchmarks.md). Other options go to `cartwheel bench`.
+# Compare three nodes with a bare replicator, and with `--etcd` also with etcd (docs/measurements.md). Other options go to `cartwheel bench`.
 [group("measure")]
 bench-cluster *options:
     bench/cluster.sh {{options}}
 
-# Print what each feature and interface, large values, expiry, the simulator and puts cost, as ratios beside their goals (docs/operate/benchmarks.md).
+# Print what each feature and interface, large values, expiry, the simulator and puts cost, as ratios beside their goals (docs/measurements.md).
 [group("measure")]
 bench-costs *options:
     python3 -B bench/costs {{options}}
 
-# Measure how fast new disks, hints, backups, exports and imports move data (docs/operate/performance.md).
+# Measure how fast new disks, hints, backups, exports and imports move data (docs/measurements.md).
 [group("measure")]
 bench-bulk *options:
     python3 -B bench/costs/bulk.py {{options}}
 
-# Compare the latency while data moves with that of a cluster at rest (docs/operate/performance.md).
+# Compare the latency while data moves with that of a cluster at rest (docs/measurements.md).
 [group("measure")]
 bench-background seconds="40":
     bench/background.sh {{seconds}}
 
-# Measure what requests, space and starts cost as a store outgrows memory (docs/operate/performance.md).
+# Measure what requests, space and starts cost as a store outgrows memory (docs/measurements.md).
 [group("measure")]
 bench-growth:
     bench/growth.sh
     python3 -B bench/costs/sizing.py
 
-# Compare the CPU time of carts as applications with the built-in ones, and of causes with shrinking (docs/use/testing.md). Needs the Python package.
+# Compare the CPU time of carts as applications with the built-in ones, and of causes with shrinking (docs/measurements.md). Needs the Python package.
 [group("measure")]
 bench-applications:
     cargo build --release -p cartwheel-app --example cart_load
@@ -217,7 +217,7 @@ bench-page:
     npm install --silent --no-save --prefix ci
     node ci/pages/bench.mjs
 
-# Measure how soon the playground plays, and its CPU time beside the native binary's (docs/lab/playground.md).
+# Measure how soon the playground plays, and its CPU time beside the native binary's (docs/measurements.md).
 [group("measure")]
 bench-playground: playground
     cargo build --release

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares three Cartwheel nodes with three processes that only replicate, on this machine. Both get the same
-# load in turn: first durable puts, then gets. See docs/operate/benchmarks.md for the environment variables.
+# load in turn: first durable puts, then gets. docs/measurements.md has the results.
 #
 #   bench/cluster.sh [OPTION...]
 #
@@ -8,7 +8,9 @@
 #   --baseline=BINARY   also compare with three nodes of another build
 #   --fresh             measure empty stores, instead of first filling them until they merge tables
 #
-# Other options go to `cartwheel bench`.
+# Other options go to `cartwheel bench`. The clusters run in TMPDIR, on ports from PORT - 11 to PORT + 124
+# (default 21098). CARTWHEEL, REPLICATOR and LOAD_FOR_ETCD name prebuilt binaries, and ETCD an etcd that is not
+# on PATH.
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/..")
 source "$root/ci/nodes.sh"

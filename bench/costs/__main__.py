@@ -43,7 +43,7 @@ def parse_arguments() -> argparse.Namespace:
         prog="just bench-costs",
         description=__doc__,
         epilog="Set CARTWHEEL, REPLICATOR and RUST_DRIVER to use existing binaries instead of building them. "
-        "PYTHON runs the Python client. PORT is the HTTP port of the first node. See docs/operate/benchmarks.md.",
+        "PYTHON runs the Python client. PORT is the HTTP port of the first node. See docs/measurements.md.",
     )
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(BENCHMARKS)}; default: all")
     parser.add_argument("--baseline", metavar="BINARY", help="an earlier cartwheel, for `swarm` and `small`")

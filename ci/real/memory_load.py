@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs all loads that take much memory against one of three nodes at once.
 
-The run fails if a node's peak memory exceeds 1.5 times the bound in docs/operate/performance.md, a node dies, an
+The run fails if a node's peak memory exceeds 1.5 times the bound in docs/operate/sizing.md, a node dies, an
 acknowledged write is missing, more than one small request in a hundred fails, or a load is never served.
 """
 

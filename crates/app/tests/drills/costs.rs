@@ -1,4 +1,4 @@
-//! The budgets of the drills, and the table of `docs/operate/failure-costs.md`.
+//! The budgets of the drills, and the tables of `costs.md` beside this file.
 
 use std::fmt::Write;
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::plan::{EVENTS, LAYOUTS, Layout};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operate/failure-costs.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/drills/costs.md");
 
 const CARTS: &str = "[workload.cart]\nclients = 1200\ncarts = 2000\nrate = 80\ndelete = 0.1";
 const COUNTER: &str = "[workload.data_types]\nclients = 1200\nkeys = 2\nrate = 80\nof = 'counter'";
