@@ -1,4 +1,4 @@
-//! What a drawn drill may cost, by `docs/use/data-types.md` and `docs/operate/sizing.md`.
+//! What a drawn drill may cost, by `docs/use/data-types.md` and `docs/measurements.md`.
 //!
 //! The budgets limit the final size of the shared keys, the bytes that writes send between nodes, the bytes that
 //! journals take for data types, the latency after the event, and the time to converge. The latency during an
