@@ -50,7 +50,8 @@ pub struct Args {
     /// Bucket type of --bucket. Without --bucket, export all buckets of this type.
     #[arg(long = "type", short = 't', value_name = "TYPE", value_parser = name())]
     bucket_type: Option<UserBytes>,
-    /// How to interpret names. By default a name is literal, unless only its printed interpretation exists.
+    /// How to interpret names. By default `a/b` is the bucket b of type a if that exists, and no bucket is named
+    /// `a/b`.
     #[arg(long, value_name = "HOW")]
     names: Option<Reading>,
     /// Sort all keys by type, bucket and name. This is slower, especially with many buckets.

@@ -14,7 +14,7 @@
 //!   driver accepts a connection, it asks [`PeerAdmission`], which rejects it while another boot of the same
 //!   node is still sending messages.
 //! - **A store discards its data only if the cluster can do without it.** A node quarantines a stale disk
-//!   only if it may contain reaped values, and all other members have all their data. See
+//!   only if it may contain reaped values, and the other members can replace it. See
 //!   [`Verdict`](crate::env::startup::Verdict).
 
 use alloc::collections::BTreeMap;
