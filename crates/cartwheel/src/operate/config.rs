@@ -78,16 +78,15 @@ fn check(path: &Path) -> Result<String> {
 
     let node = &file.node;
     let cluster = &file.cluster;
-    let founders = counted(file.members.len(), "founding member");
+    // A joining node's file lists only some members, which need not be the founders.
     let role = if file.is_founder() {
-        "a founding member"
+        let founders = counted(file.members.len(), "founding member");
+        format!("a founding member of cluster {cluster}, which has {founders}")
     } else {
-        "a joining node"
+        format!("a joining node of cluster {cluster}")
     };
     let insecure = if file.insecure { "; insecure = true" } else { "" };
-    Ok(format!(
-        "{path}: good; node {node}, {role} of cluster {cluster}, which has {founders}{insecure}"
-    ))
+    Ok(format!("{path}: good; node {node}, {role}{insecure}"))
 }
 
 /// Returns the example file from the documentation.

@@ -174,6 +174,11 @@ fn members_join_leave_and_are_replaced_under_load() {
         cluster.nodes[1].kill();
         wait_for_progress();
         cluster.start_new_node("n6");
+        wait_until("`status` offers to replace n2", || {
+            cluster.nodes[4]
+                .cluster_command_output(&["status"])
+                .contains("cluster replace n2 n6 --dead")
+        });
         cluster.commit_changes(4, &[&["replace", "n2", "n6", "--dead"]]);
         wait_for_progress();
     });

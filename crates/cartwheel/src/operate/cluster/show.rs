@@ -34,10 +34,10 @@ pub fn status(report: &ClusterStatus) -> String {
         ));
     }
 
-    for name in cluster.waiting_to_join() {
-        let join = next_command(&format!("cluster join {}", quoted(name)));
-        lines.push(notes::waiting_to_join(name, &join));
-    }
+    lines.extend(notes::waiting_to_join(cluster, |words| {
+        let words = Vec::from_iter(words.iter().map(quoted));
+        next_command(&format!("cluster {}", words.join(" ")))
+    }));
 
     if !cluster.staged.is_empty() {
         lines.push(staged_changes(&cluster.staged));

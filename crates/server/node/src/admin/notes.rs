@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::admin::backups::LastBackups;
+use crate::admin::cluster::{ClusterReport, Liveness};
 
 /// Describes the oldest of the members' last backups, unless no member has reported one. `when` describes a
 /// time in seconds since the Unix epoch.
@@ -50,6 +51,19 @@ pub fn quarantined(member: &str, path: &str) -> String {
     format!("{member} has set old data aside in {path}; read it back or delete it (docs/operate/disks.md)")
 }
 
-pub fn waiting_to_join(node: &str, command: &str) -> String {
-    format!("{node} is waiting to join: {command}")
+/// Tells how to admit each node that has asked to join. `command` formats the arguments of `cartwheel cluster`.
+pub fn waiting_to_join(cluster: &ClusterReport, command: impl Fn(&[&str]) -> String) -> Vec<String> {
+    // The node may be meant to replace a dead member, which a join would leave in the ring.
+    let down = cluster
+        .members
+        .iter()
+        .find(|member| member.status.is_active() && member.seen == Liveness::Down);
+
+    let note = |node| {
+        let join = format!("{node} is waiting to join: {}", command(&["join", node]));
+        let Some(down) = down else { return join };
+        let replace = command(&["replace", &down.name, node, "--dead"]);
+        format!("{join}, or if {} is gone for good: {replace}", down.name)
+    };
+    cluster.waiting_to_join().map(note).collect()
 }

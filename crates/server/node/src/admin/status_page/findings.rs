@@ -325,13 +325,8 @@ impl<'a> Observations<'a> {
     }
 
     fn upkeep(&self) -> impl Iterator<Item = Finding> {
-        let mut lines = Vec::new();
-        for name in self.cluster.waiting_to_join() {
-            lines.push(notes::waiting_to_join(
-                name,
-                &format!("`cartwheel cluster join {name}`"),
-            ));
-        }
+        let command = |words: &[&str]| format!("`cartwheel cluster {}`", words.join(" "));
+        let mut lines = notes::waiting_to_join(self.cluster, command);
         if !self.cluster.staged.is_empty() {
             lines.push(
                 "changes are staged: review them with `cartwheel cluster plan`, then `commit`".to_owned(),
