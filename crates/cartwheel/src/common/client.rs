@@ -418,7 +418,11 @@ impl Client {
             if !may_fail_over(&call.method, &result) {
                 break;
             }
-            result = self.send_to(node, &call).await;
+            // An error from a running node says more than that another node cannot be reached.
+            match self.send_to(node, &call).await {
+                Err(failure) if !failure.is_sent && result.is_ok() => {}
+                next => result = next,
+            }
         }
         result
     }

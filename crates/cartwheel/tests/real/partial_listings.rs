@@ -3,7 +3,7 @@
 use cartwheel_riak::pb::message::{RpbListKeysReq, RpbListKeysResp};
 use serde_json::json;
 
-use crate::cluster::{Cluster, Node, wait_until};
+use crate::cluster::{Cluster, Node, cartwheel, wait_until};
 use crate::data_commands::{create_type, run, run_json};
 use crate::http::{get, put};
 use crate::listings::{json_at, list_keys, objects, read_stream};
@@ -123,6 +123,11 @@ fn commands_without_a_majority_fail_unless_they_allow_a_partial_result() {
                 );
             });
         }
+
+        let all = format!("{},{},{}", cluster.http(2), cluster.http(0), cluster.http(1));
+        let output = cartwheel().args(["keys", "b", "--node", &all]).output();
+        let error = String::from_utf8(output.expect("the binary").stderr).expect("text");
+        assert!(error.contains("add --allow-partial"), "{error}");
     });
     assert!(!std::path::Path::new(&file).exists());
 
