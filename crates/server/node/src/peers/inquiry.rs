@@ -16,7 +16,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_wire::{DecodeError, EncodeError};
 use prost::Message;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::time::{timeout, timeout_at};
+use tokio::time::timeout;
 
 use crate::peers::clocks::Measurement;
 use crate::peers::dial::{self, Connection};
@@ -253,9 +253,10 @@ pub(crate) async fn answer<F: Future<Output = Content>>(
     };
     let question = Question::decode(frame?.ok_or(HandshakeError::Closed)?)?;
 
-    let deadline = began + question.time_limit();
+    // madsim has no `timeout_at`.
+    let time_left = question.time_limit().saturating_sub(began.elapsed());
     let replied = async { reply(&mut writer, respond(question).await).await };
-    timeout_at(deadline, replied).await.unwrap_or(Ok(()))
+    timeout(time_left, replied).await.unwrap_or(Ok(()))
 }
 
 async fn reply(writer: &mut (impl AsyncWrite + Unpin), content: Content) -> Result<(), HandshakeError> {
