@@ -247,6 +247,36 @@ fn a_retry_that_stands_for_another_add_is_not_withdrawn() {
 }
 
 #[test]
+fn a_removed_add_whose_retry_overwrites_another_retried_add_does_not_take_that_along() {
+    let setup = Setup {
+        subject: Subject::DataType(Kind::Set),
+        request_ids_max: 256,
+        steps_without_logs: 0,
+        retries_max: 32,
+    };
+    let add = |client, at| Step::Write {
+        client,
+        at,
+        what: ADD_MILK,
+        context: Source::None,
+        ttl: None,
+    };
+    let steps = [
+        add(1, 0),
+        write(0, REMOVE_MILK, Source::NewRead, None),
+        Step::Sync { from: 0, to: 1 },
+        add(2, 0),
+        Step::Retry { client: 2, at: 1 },
+        // Only a third attempt writes the element again.
+        Step::Retry { client: 1, at: 1 },
+        Step::Retry { client: 1, at: 1 },
+        Step::Sync { from: 0, to: 1 },
+        Step::Sync { from: 1, to: 0 },
+    ];
+    run(&setup, &steps).unwrap();
+}
+
+#[test]
 fn expired_values_do_not_pile_up_beside_content_that_stays() {
     const TTL: u64 = 20;
     let write = |what, ttl| write(0, what, Source::None, ttl);

@@ -99,7 +99,7 @@ impl DataType {
                 State::GSet(set) => set.remove_attempts(|element, dots| {
                     missed.remove_adds(dots, PlaceHash::ROOT.element(element), &[]);
                 }),
-                State::Hll(hll) => hll.remove_attempts(&missed.removable(None), &deleted),
+                State::Hll(hll) => hll.remove_attempts(&missed.removable(&missed.entries, None), &deleted),
                 State::Set(set) => missed.remove_from_set(set, PlaceHash::ROOT, None),
                 State::Map(map) => missed.remove_from_map(map, PlaceHash::ROOT, None),
                 State::Counter(_) => {}
@@ -153,13 +153,13 @@ impl RequestLog {
 }
 
 impl MissedAttempts<'_> {
-    /// Returns the attempts that stand for no other add at `place`, or in any place if that is `None`.
-    fn removable(&self, place: Option<PlaceHash>) -> BTreeSet<Dot> {
+    /// Returns those of `removed` that stand for no other add at `place`, or in any place if that is `None`.
+    fn removable(&self, removed: &[&LoggedRequest], place: Option<PlaceHash>) -> BTreeSet<Dot> {
         // One attempt can have overwritten another.
         let mut dots = BTreeSet::new();
         loop {
             let count = dots.len();
-            for entry in &self.entries {
+            for entry in removed {
                 if entry
                     .overwritten(place)
                     .all(|dot| self.covered.contains(dot) || dots.contains(&dot))
@@ -181,13 +181,10 @@ impl MissedAttempts<'_> {
             return BTreeSet::new();
         }
 
-        let mut dots = self.removable(Some(place));
-        for entry in &self.entries {
-            if !kept.is_empty() && self.is_not_removed(entry.request, place, kept) {
-                dots.remove(&entry.dot);
-            }
-        }
-        dots
+        // An attempt that has overwritten one of a request that was not removed stands for that request.
+        let mut removed = self.entries.clone();
+        removed.retain(|entry| kept.is_empty() || !self.is_not_removed(entry.request, place, kept));
+        self.removable(&removed, Some(place))
     }
 
     /// Returns whether an attempt of `request` is among the dots `kept` at `place`, or was only overwritten there.
