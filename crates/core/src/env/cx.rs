@@ -354,6 +354,12 @@ impl Cx<'_> {
         self.env.cluster.status(node) == Some(MemberStatus::Member) && !self.has(Flaw::FallbacksEndWithList)
     }
 
+    pub fn leaving_members(&self) -> Vec<NodeId> {
+        let cluster = &self.env.cluster;
+        let is_leaving = |node: &NodeId| cluster.status(*node) == Some(MemberStatus::Leaving);
+        cluster.active().filter(is_leaving).collect()
+    }
+
     pub fn read_homes(&self, key: &Key, n: u8) -> &[NodeId] {
         let ring = &self.env.cluster.ring;
         ring.read_homes(ring.partition(key.token()), n)

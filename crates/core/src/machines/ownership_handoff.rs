@@ -149,10 +149,9 @@ impl OwnershipHandoff {
         self.open() == 0
     }
 
-    pub fn is_running(&self, key: &Key) -> bool {
-        self.pass
-            .as_ref()
-            .is_some_and(|pass| pass.records.contains_key(key))
+    /// Returns the state of `key` that the current pass has read, and may still send.
+    pub fn state_of(&self, key: &Key) -> Option<&Siblings> {
+        Some(&self.pass.as_ref()?.records.get(key)?.siblings)
     }
 
     /// Returns the number of partitions that must be checked. An outdated list of partitions counts as one.

@@ -66,9 +66,11 @@ impl Machines {
         }
     }
 
-    /// Adds the versions of `key` that a running put or read repair may still send, although the disk has replaced them.
+    /// Adds the versions of `key` that this node may still send or store, although the disk has replaced them.
     pub(super) fn with_dots_in_requests(&self, key: &Key, mut dots: VersionVector) -> VersionVector {
-        for state in self.puts.states_of(key).chain(self.gets.states_of(key)) {
+        let of_requests = self.puts.states_of(key).chain(self.gets.states_of(key));
+        let of_repairs = [self.handoff.state_of(key), self.rebuilder.state_of(key)];
+        for state in of_requests.chain(of_repairs.into_iter().flatten()) {
             dots.join(&state.dots());
         }
         dots

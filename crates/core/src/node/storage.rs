@@ -188,8 +188,8 @@ impl Machines {
             || self.puts.is_running(key)
             || self.forwards.is_running(key)
             || self.exchanges.is_running(key)
-            || self.handoff.is_running(key)
-            || self.rebuilder.is_running(key)
+            || self.handoff.state_of(key).is_some()
+            || self.rebuilder.state_of(key).is_some()
             || cx.env.pending_storage.is_updating(key)
     }
 

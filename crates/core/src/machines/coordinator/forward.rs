@@ -119,9 +119,14 @@ impl ForwardedPuts {
         self.forward_to(cx, candidates, caller, put)
     }
 
-    /// Forwards the put to another node, because the disk of this node has failed.
+    /// Forwards the put to another node, because the disk of this node has failed. Leaving members are the last resort.
     pub fn start_elsewhere(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let mut candidates = candidates(cx, &put);
+        for node in cx.leaving_members() {
+            if !candidates.contains(&node) {
+                candidates.insert(0, node);
+            }
+        }
         candidates.retain(|node| *node != cx.me());
         if candidates.is_empty() {
             put.refuse(cx, caller, ClientError::StorageFailed);

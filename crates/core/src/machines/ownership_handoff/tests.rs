@@ -257,13 +257,13 @@ fn a_record_is_deleted_when_every_home_has_confirmed_its_state() {
         ops.iter().map(|(to, _)| *to).collect::<Vec<_>>(),
         [HOMES, HOMES].concat()
     );
-    assert!(records.iter().all(|(key, _)| handoff.is_running(key)));
+    assert!(records.iter().all(|(key, _)| handoff.state_of(key).is_some()));
     for (index, op) in ops.into_iter().enumerate() {
         assert_eq!(node.take_updates(), []);
         assert!(reply(&mut node, &mut handoff, op, Ok(())));
         if index % 3 == 2 {
             assert_eq!(node.take_updates(), [deletion_of(&records[index / 3])]);
-            assert!(!handoff.is_running(&records[index / 3].0));
+            assert!(handoff.state_of(&records[index / 3].0).is_none());
         }
     }
     for (key, _) in &records {
@@ -491,7 +491,7 @@ fn a_pass_without_replies_is_repeated() {
         (node.take_storage_ops(), node.next_timer()),
         (vec![], Some(INTERVAL))
     );
-    assert!(!handoff.is_running(&records[0].0));
+    assert!(handoff.state_of(&records[0].0).is_none());
     assert!(
         !reply(&mut node, &mut handoff, ops[0], Ok(())),
         "that pass is over"

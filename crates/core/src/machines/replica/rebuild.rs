@@ -138,8 +138,9 @@ impl RecordRebuilder {
         self.records.len()
     }
 
-    pub fn is_running(&self, key: &Key) -> bool {
-        self.records.contains_key(key)
+    /// Returns what the homes have sent so far, if the record of `key` is being rebuilt.
+    pub fn state_of(&self, key: &Key) -> Option<&Siblings> {
+        Some(&self.records.get(key)?.merged)
     }
 
     /// Asks the homes that have not replied. Once all have, replaces the record with their merged state.

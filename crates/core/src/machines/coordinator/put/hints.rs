@@ -4,8 +4,6 @@
 //!
 //! The second half is [`HintDelivery`](crate::machines::hinted_handoff::HintDelivery).
 
-use alloc::vec::Vec;
-
 use super::Puts;
 use super::running::{NewState, Put};
 use crate::env::cx::Cx;
@@ -13,7 +11,6 @@ use crate::env::pending_storage::Waiter;
 use crate::io::quorum::Role;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
-use crate::model::membership::MemberStatus;
 use crate::model::record::Update;
 use crate::model::ring::PREFERENCE_LIST_MAX;
 
@@ -55,10 +52,7 @@ impl Put {
     /// Lets leaving members be fallbacks. They come last, because a hint keeps them in the cluster.
     pub fn add_leaving_fallbacks(&mut self, cx: &Cx) {
         if self.request.needs.sloppy {
-            let cluster = &cx.env.cluster;
-            let is_leaving = |node: &NodeId| cluster.status(*node) == Some(MemberStatus::Leaving);
-            let leaving: Vec<NodeId> = cluster.active().filter(is_leaving).collect();
-            self.slots.add_fallbacks(cx.me(), &leaving);
+            self.slots.add_fallbacks(cx.me(), &cx.leaving_members());
         }
     }
 
@@ -136,7 +130,11 @@ impl Put {
     /// Resends the write without a hint to fallbacks that had no room for the hint, if W cannot be met
     /// otherwise. They hand the record off to all homes instead.
     pub fn send_without_hints(&mut self, cx: &mut Cx, op: OpId) {
-        while let Some(fallback) = self.slots.next_without_hint(self.request.needs.total) {
+        let total = self.request.needs.total;
+        while let Some(fallback) = self
+            .slots
+            .next_without_hint(total, |node| cx.env.is_unavailable(node))
+        {
             self.send(cx, op, fallback, None);
         }
     }

@@ -406,12 +406,13 @@ impl Slots {
     }
 
     /// Returns a fallback that rejected the write with a hint, and must store it without one because `total`
-    /// votes are otherwise impossible. It gets its slot back.
-    pub fn next_without_hint(&mut self, total: u8) -> Option<NodeId> {
+    /// votes would otherwise need a `suspected` node. It gets its slot back.
+    pub fn next_without_hint(&mut self, total: u8, suspected: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         if self.hint_refusals.is_empty() {
             return None;
         }
-        if !self.lacks_votes(HomeSet::First, total) && !self.lacks_votes(HomeSet::Second, total) {
+        let lacks_votes = |set| self.lacks_votes(set, total, &suspected);
+        if !lacks_votes(HomeSet::First) && !lacks_votes(HomeSet::Second) {
             return None;
         }
 
@@ -427,13 +428,13 @@ impl Slots {
         None
     }
 
-    fn lacks_votes(&self, set: HomeSet, total: u8) -> bool {
+    fn lacks_votes(&self, set: HomeSet, total: u8, suspected: impl Fn(NodeId) -> bool) -> bool {
         let may_vote = |slot: &&Slot| {
             let is_asked = self.nodes_asked.contains(&Asked {
                 node: slot.node,
                 home: slot.home,
             });
-            slot.voter.is_some() || (is_asked && !slot.is_settled)
+            slot.voter.is_some() || (is_asked && !slot.is_settled && !suspected(slot.node))
         };
         let mut slots = self.slots_in(set).peekable();
         slots.peek().is_some() && slots.filter(may_vote).count() < usize::from(total)
