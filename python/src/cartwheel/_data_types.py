@@ -152,7 +152,7 @@ def _receipt_of(response: Response) -> Receipt | None:
 
 
 class AsyncCounter(_DataType):
-    """A counter in which every increment counts exactly once."""
+    """A counter whose increments carry request IDs, so that a retry counts once while the counter remembers its ID."""
 
     _kinds = ("counter",)
 

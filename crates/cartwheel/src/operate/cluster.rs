@@ -74,14 +74,14 @@ enum Command {
         name: String,
         /// Name of the replacement node.
         with: String,
-        /// Declare the member dead: do not wait for it, and never accept its data again. The replacement
+        /// Declare the member dead: do not wait for it, and never let it return. The replacement
         /// fetches the data from the other members, so any writes that only the dead one has are lost.
         #[arg(long)]
         dead: bool,
     },
     /// Stage the permanent removal of a dead member. Any writes that only it has are lost.
     ///
-    /// Its partitions are reassigned to the other members, and its data is never accepted again. To retire a
+    /// Its partitions are reassigned to the other members, and it cannot return with its data. To retire a
     /// running member, use `leave`.
     Remove {
         /// Name of the dead member.

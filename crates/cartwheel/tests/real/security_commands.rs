@@ -199,6 +199,8 @@ fn security_is_enabled_only_with_an_administrator_and_closed_peer_ports() {
     assert!(node.terminate().success());
     node.reconfigure(&remote, &own);
     start(&mut node);
+    let output = succeeds(&node, "add-user shop --grant riak_kv.get --on carts");
+    assert!(output.contains("all buckets of the type carts"), "{output}");
     succeeds(&node, "add-user oscar --grant cartwheel.admin --on any");
     fails_and_changes_nothing(&node, &[("enable", "nobody could administer")]);
     succeeds(&node, "add-source oscar 127.0.0.1/32 certificate");

@@ -8,7 +8,7 @@ use cartwheel_node::{Grant, Role, SecurityRequest};
 use super::arguments;
 use super::security::{Force, UserArgs};
 use crate::common::client::Client;
-use crate::common::output::{print_refusal, report_bad_input};
+use crate::common::output::{print_progress, print_refusal, report_bad_input};
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -48,6 +48,14 @@ pub async fn run(args: &Args, force: Force, client: &Client) -> Result<ExitCode>
                 Err(_) => print_refusal(&format!("{why}; the user was added without this")),
             };
         }
+    }
+
+    // A single name is easily meant as a bucket.
+    let is_type = |scope: &&String| !scope.contains('/') && !scope.eq_ignore_ascii_case("any");
+    if let Some(name) = args.on.as_ref().filter(is_type) {
+        print_progress(&format!(
+            "the grant covers all buckets of the type {name}; a single untyped bucket is `--on default/BUCKET`"
+        ));
     }
     Ok(ExitCode::SUCCESS)
 }
