@@ -163,7 +163,7 @@ MISTAKES = [
     (RetryInsteadOfIntent, "Without crashes, the run passes"),
     (IntentRemovedEarly, "update half done"),
     (LongestSibling, "The code after that read must merge them"),
-    (OnlyHundred, "check read inboxes/"),
+    (OnlyHundred, "That dropped the item"),
     (FailedReadAsDone, "it swallowed this failure"),
 ]
 
