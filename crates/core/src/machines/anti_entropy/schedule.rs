@@ -286,7 +286,9 @@ impl Schedule {
             }
             _ => Duration::ZERO,
         };
-        delay.max(FETCH_DELAY).min(config.anti_entropy_interval)
+        // Fetches go first, and must not wait for the round's pace.
+        let usual = self.delay(cx).unwrap_or(config.anti_entropy_interval);
+        delay.max(FETCH_DELAY).min(usual)
     }
 
     /// Returns the time until the next exchange, or `None` if this node leads none.
