@@ -19,11 +19,12 @@ mdbook build "$target/book" --dest-dir "$site"
 cargo doc --no-deps --locked --features cartwheel-client/testing \
   -p cartwheel-client -p cartwheel-app -p cartwheel-sim -p cartwheel-core -p cartwheel-check
 cp -r "$target/doc" "$site/api"
-# Rustdoc leaves links unresolved in the docs that it inherits from other crates, and refers to a list of
-# implementors even if there are none.
-find "$site/api" -name '*.html' -exec sed -i -E \
-  -e 's/<a href="([A-Za-z_]+::[A-Za-z_:]+|dispatcher#[a-z-]+)"/<a/g' \
-  -e 's#<script src="[./]*trait\.impl/[^"]*StatefulReadPolicy\.js"[^>]*></script>##' {} +
+# Rustdoc leaves links unresolved in the docs that it inherits from other crates.
+find "$site/api" -name '*.html' -exec sed -i -E 's/<a href="([A-Za-z_]+::[A-Za-z_:]+|dispatcher#[a-z-]+)"/<a/g' {} +
+# It also refers to a list of implementors for a trait that has none.
+grep -rhoE --include='trait.*.html' 'trait\.impl/[^"]*\.js' "$site/api" | sort -u | while read -r list; do
+  [ -e "$site/api/$list" ] || install -D -m 644 /dev/null "$site/api/$list"
+done
 echo '<!doctype html><meta http-equiv="refresh" content="0; url=../more.html">' >"$site/api/index.html"
 
 ci/site/playground.sh
