@@ -33,6 +33,12 @@ class Script(RealWorld):
         return [request.headers.get(name) for _, request in self.sent]
 
 
+def test_nodes_that_are_down_use_up_no_attempts() -> None:
+    world = Script(*[cartwheel.Unreachable] * 5)
+    cartwheel.Client([f"n{number}" for number in range(6)], _world=world).put("b", "k", "v")
+    assert [node for node, _ in world.sent] == list(range(6))
+
+
 def test_a_failed_node_gets_no_request_until_it_has_answered_a_ping() -> None:
     world = Script(cartwheel.TimedOut)
 

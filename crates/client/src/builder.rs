@@ -115,7 +115,7 @@ impl Builder {
     }
 
     /// Sets the maximum number of attempts per request, including the first. Must be at least 1. The default
-    /// is 4.
+    /// is 4. A failure to connect does not count while some node has not been tried.
     pub fn attempts(mut self, attempts: u32) -> Self {
         self.limits.attempts = attempts;
         self

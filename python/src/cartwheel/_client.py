@@ -86,8 +86,9 @@ class Client(_BaseClient):
     or a string with commas. A name with several addresses is several nodes.
 
     `timeout` limits a whole call, in seconds or as a `timedelta`. The default is 30 s, plus the time during which bytes
-    flow. Each request is tried up to `attempts` times, with delays that start at `backoff`. An attempt is abandoned if
-    no byte is transferred for `attempt_timeout`; the default is 10 s, except at the last node, or a single node's retry.
+    flow. Each request is tried up to `attempts` times, with delays that start at `backoff`. A failure to connect does not
+    count while some node has not been tried. An attempt is abandoned if no byte is transferred for `attempt_timeout`;
+    the default is 10 s, except at the last node, or a single node's retry.
 
     `ca_file` enables TLS. A user authenticates with a `password`, or with `cert_file` and `key_file`. New connections
     use these files as they are then.

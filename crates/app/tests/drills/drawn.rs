@@ -64,6 +64,26 @@ fn campaign() {
     fork::with_settings(run_campaign);
 }
 
+/// With N = 2, gets fail until a restored node has recovered, and this drill restores one during a copy round.
+#[test]
+#[ignore = "second tier: slow"]
+fn a_copy_round_does_not_slow_a_recovery() {
+    assert_passes(8_100_756, "event=restore n=2");
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn a_dead_node_and_a_paused_one_do_not_use_up_a_calls_attempts() {
+    assert_passes(8_100_779, "event=overlap n=5");
+}
+
+fn assert_passes(seed: u64, words: &str) {
+    let plan = Plan::draw(seed);
+    assert!(plan.matches(words), "the seed draws another drill: {plan}");
+    let findings = run(&plan);
+    assert!(findings.failures.is_empty(), "{findings}");
+}
+
 fn run_campaign() {
     let seeds = parse_seeds(&std::env::var("CARTWHEEL_DRILL_SEEDS").unwrap_or_else(|_| "0..20".into()));
     let filter = std::env::var("CARTWHEEL_DRILLS").unwrap_or_default();
