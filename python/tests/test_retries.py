@@ -39,6 +39,17 @@ def test_nodes_that_are_down_use_up_no_attempts() -> None:
     assert [node for node, _ in world.sent] == list(range(6))
 
 
+def test_many_nodes_that_are_all_down_add_no_pauses() -> None:
+    world = Script(*[cartwheel.Unreachable] * 100)
+    pauses: list[float] = []
+    world.sleep = pauses.append
+    client = cartwheel.Client([f"n{number}" for number in range(20)], _world=world)
+    for _ in range(2):
+        with pytest.raises(cartwheel.Unreachable):
+            client.get("b", "k")
+    assert 0 < sum(pauses) <= 2 * (0.05 + 0.1 + 0.2)
+
+
 def test_a_failed_node_gets_no_request_until_it_has_answered_a_ping() -> None:
     world = Script(cartwheel.TimedOut)
 

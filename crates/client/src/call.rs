@@ -112,12 +112,11 @@ impl ClientInner {
         let mut in_doubt = 0;
         let mut silences = 0;
         let mut attempt = 0;
-        let mut attempts_max = self.limits.attempts;
         let mut tried = Vec::new();
         loop {
             attempt += 1;
             let mut node = pinned_node.take().unwrap_or_else(|| self.choose_node(&tried));
-            let mut timeouts = self.attempt_timeouts(call, *deadline, attempt, attempts_max, silences);
+            let mut timeouts = self.attempt_timeouts(call, *deadline, attempt, silences);
             let result = send_once(&mut node, &tried, call, in_doubt, &mut timeouts, &read).await;
             *deadline = timeouts.deadline;
             let (error, kind) = match result {
@@ -130,23 +129,23 @@ impl ClientInner {
                 silences += 1;
             }
             // Otherwise a few nodes that are down could use up the attempts, although others would answer.
-            if matches!(error, Error::Unreachable { .. }) && self.has_untried_node(&tried) {
-                attempts_max = attempts_max.saturating_add(1);
-            }
+            let is_free = matches!(error, Error::Unreachable { .. }) && self.has_untried_node(&tried);
+            attempt -= u32::from(is_free);
+
             // This also increments `in_doubt` if the attempt may have been applied.
             let next = call.retry.after(kind, &mut in_doubt);
             let must_stay = next == NextAttempt::SameNode;
             pinned_node = must_stay.then_some(node);
 
             // Give the nodes some time to recover, unless another one is available.
-            let can_retry_at_once = !must_stay && self.has_node_left(attempt);
+            let can_retry_at_once = is_free || (!must_stay && self.has_node_left(attempt));
             let pause = if can_retry_at_once {
                 Duration::ZERO
             } else {
                 self.pause(attempt)
             };
 
-            let is_exhausted = attempt >= attempts_max || instant_after(pause) >= deadline.at;
+            let is_exhausted = attempt >= self.limits.attempts || instant_after(pause) >= deadline.at;
             if next == NextAttempt::None || is_exhausted {
                 return Err(if in_doubt > 0 {
                     error.with_unknown_fate()
@@ -173,17 +172,11 @@ impl ClientInner {
 
     /// Returns the timeouts for an attempt. `silences` counts the earlier attempts whose node was silent or
     /// unreachable.
-    fn attempt_timeouts(
-        &self,
-        call: &Call,
-        deadline: Deadline,
-        attempt: u32,
-        attempts_max: u32,
-        silences: usize,
-    ) -> Timeouts {
+    fn attempt_timeouts(&self, call: &Call, deadline: Deadline, attempt: u32, silences: usize) -> Timeouts {
         // Giving up on a node early only helps if another one can be tried. A single address may be a balancer's.
-        let has_other_node =
-            |tried: usize| attempt < attempts_max && (tried < 2 || tried < nodes_of(&self.names).len());
+        let has_other_node = |tried: usize| {
+            attempt < self.limits.attempts && (tried < 2 || tried < nodes_of(&self.names).len())
+        };
         let default_connect = has_other_node(attempt as usize).then_some(CONNECT_TIMEOUT);
         let can_retry = call.retry.after(FailureKind::NoResponse, &mut 0) != NextAttempt::None;
         let default_silence = (can_retry && has_other_node(silences + 1)).then_some(ATTEMPT_TIMEOUT);

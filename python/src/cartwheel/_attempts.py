@@ -41,7 +41,7 @@ class Attempts:
     _silences = 0
 
     def __init__(self, kind: Kind, retries: Retries, pinned: Node | None) -> None:
-        self._kind, self._retries, self._attempts_max = kind, retries, retries.attempts
+        self._kind, self._retries = kind, retries
         self.pinned = pinned
         """The node that must get the next attempt."""
         self.tried: dict[Node, int] = {}
@@ -50,7 +50,7 @@ class Attempts:
     def patience(self, node: Node, nodes: list[Node]) -> tuple[float, float]:
         """Returns the silence and connect timeouts. The defaults only apply while another attempt can follow."""
         attempt, count = self.used + 1, max(len(nodes), NODES_MIN)
-        is_last = attempt >= self._attempts_max
+        is_last = attempt >= self._retries.attempts
         has_all_time = is_last or self._silences + 1 >= count or self._kind == "write once"
         timeout = self._retries.attempt_timeout or (math.inf if has_all_time else ATTEMPT_TIMEOUT)
         if (is_last or attempt >= count) and not self._has_untried_address(node, nodes):
@@ -61,12 +61,12 @@ class Attempts:
         is_tls_failure = response is None and isinstance(error, errors.Denied)
         is_unreachable = isinstance(error, errors.Unreachable)
         is_wrong_family = is_unreachable and node.is_unproven
-        is_free = (is_unreachable or is_tls_failure) and self._has_untried_address(node, nodes)
+        # Otherwise a few nodes that are down could use up the attempts, although others would answer.
+        is_free = is_unreachable and any(other is not node and other not in self.tried for other in nodes)
+        is_free |= is_tls_failure and self._has_untried_address(node, nodes)
         is_free |= is_wrong_family and node not in self.tried
         self.tried[node] = max(self.tried.values(), default=0) + 1
         self.used += not is_free
-        # Otherwise a few nodes that are down could use up the attempts, although others would answer.
-        self._attempts_max += is_unreachable and not is_free and any(other not in self.tried for other in nodes)
         # That nothing listens at an address is the least helpful of these errors.
         if not (self.error and (is_wrong_family or (is_unreachable and isinstance(self.error, errors.Denied)))):
             self.error = error
@@ -84,7 +84,7 @@ class Attempts:
         else:
             is_permanent = _is_permanent(error, response)
         is_unrepeatable = self.in_doubt > 0 and self._kind == "write once"
-        self.is_over = is_permanent or is_unrepeatable or self.used >= self._attempts_max
+        self.is_over = is_permanent or is_unrepeatable or self.used >= self._retries.attempts
         has_no_other = self.used >= len(nodes) or all(other.avoidance for other in nodes)
         self.needs_pause = not is_free and (self.pinned is not None or has_no_other)
 

@@ -85,12 +85,15 @@ async fn a_write_without_response_is_retried_at_the_same_node_with_its_id() {
 async fn nodes_that_are_down_use_up_no_attempts() {
     let running = ScriptedNode::start(|_, _| put_reply()).await;
     // These reserve their ports, but do not listen.
-    let sockets = [(); 5].map(|()| tokio::net::TcpSocket::new_v4().expect("a socket"));
-    let down = sockets.iter().map(|socket| {
+    let sockets = [(); 20].map(|()| tokio::net::TcpSocket::new_v4().expect("a socket"));
+    let down = sockets.each_ref().map(|socket| {
         socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
         socket.local_addr().expect("an address").to_string()
     });
-    let client = Client::builder().build(down.chain([running.address()]));
+
+    // Any pause would exceed the call's timeout.
+    let builder = Client::builder().backoff(Duration::from_hours(1));
+    let client = builder.build(down.into_iter().chain([running.address()]));
     let client = client.expect("the settings are valid");
     client.bucket("b").put("k", "v").await.expect("written");
 }
