@@ -116,14 +116,21 @@ class Nights:
         is_early = round_number % 2 == 0 and event not in ("killed job", "network drop")
         if is_early:
             self.inject(event)
+        earlier = set(self.volume.iterdir())
+        started = time.time()
         job = self.start_job()
         if not is_early:
-            time.sleep(self.random.uniform(0.5, COPY_SECONDS))
+            # A night copies only what has changed, which is about half of the data.
+            time.sleep(self.random.uniform(0.5, COPY_SECONDS / 2))
             self.inject(event)
 
         if event == "killed job":
             os.killpg(job.pid, signal.SIGKILL)
             job.communicate()
+            for folder in set(self.volume.iterdir()) - earlier:
+                if self.is_usable(folder):
+                    print(f"night {self.night}, {event}: the backup was already finished", flush=True)
+                    self.check_backup(folder, self.load.versions_at(started), "before a kill")
             if round_number % 2 == 1:
                 print(f"night {self.night}, {event}: not retried", flush=True)
                 return
@@ -146,6 +153,10 @@ class Nights:
 
         self.cluster.start(set(self.cluster.members) - set(self.cluster.running))
         self.cluster.settle()
+
+    def is_usable(self, folder: Path) -> bool:
+        verify: list[str | Path] = [self.cluster.binary, "backup", "verify", folder]
+        return subprocess.run(verify, capture_output=True, timeout=300, check=False).returncode == 0
 
     def check_backup(self, folder: Path, expected: dict[str, int], kind: str) -> None:
         self.kept[folder] = checksums(folder)
