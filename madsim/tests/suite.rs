@@ -36,28 +36,26 @@ fn digests_are_reproducible_and_differ_between_seeds() {
     assert_eq!(digests.len(), 4, "{once}");
 }
 
-/// Returns a range of seeds that finds the planted bug, and the messages that may report it. These seeds pass
-/// without the bug: CI runs all seeds up to 200.
-fn found(sabotage: PlantedBug) -> (&'static str, &'static [&'static str]) {
+/// Returns a part of the message that reports the planted bug.
+fn symptom(sabotage: PlantedBug) -> &'static str {
     match sabotage {
-        PlantedBug::LoneFrameUnflushed => ("0..3", &["a healthy cluster"]),
-        PlantedBug::RefusedPeerForgotten => ("0..6", &["not settled after"]),
-        PlantedBug::CallsRenumbered => ("0..20", &["was asked for, and"]),
-        PlantedBug::HintScanSkipped => ("0..20", &["on its disk have hints for others"]),
-        PlantedBug::DialAwaitedTwice => ("0..20", &["resumed after completion"]),
+        PlantedBug::LoneFrameUnflushed => "a healthy cluster",
+        PlantedBug::RefusedPeerForgotten => "not settled after",
+        PlantedBug::CallsRenumbered => "was asked for, and",
+        PlantedBug::HintScanSkipped => "on its disk have hints for others",
+        PlantedBug::DialAwaitedTwice => "resumed after completion",
     }
 }
 
+/// Searches the 200 seeds that CI runs without the bug. Some bugs show in only one seed of 40, and any change to
+/// the node picks other ones.
 fn is_found(sabotage: PlantedBug) {
-    let (seeds, why) = found(sabotage);
-    let output = suite(&["--seeds", seeds, "--twice", "0", "--sabotage", sabotage.name()]);
-    let stderr = stderr(&output);
-    assert_eq!(
-        output.status.code(),
-        Some(1),
-        "{sabotage} was not found: {stderr}"
-    );
-    assert!(why.iter().any(|why| stderr.contains(why)), "{sabotage}: {stderr}");
+    let finds_it = |first: u64| {
+        let seeds = format!("{first}..{}", first + 4);
+        let output = suite(&["--seeds", &seeds, "--twice", "0", "--sabotage", sabotage.name()]);
+        output.status.code() == Some(1) && stderr(&output).contains(symptom(sabotage))
+    };
+    assert!((0..200).step_by(4).any(finds_it), "{sabotage} was not found");
 }
 
 #[test]
