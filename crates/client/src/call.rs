@@ -116,7 +116,7 @@ impl ClientInner {
         loop {
             attempt += 1;
             let mut node = pinned_node.take().unwrap_or_else(|| self.choose_node(&tried));
-            let mut timeouts = self.attempt_timeouts(call, *deadline, attempt, silences);
+            let mut timeouts = self.attempt_timeouts(call, *deadline, attempt, tried.len(), silences);
             let result = send_once(&mut node, &tried, call, in_doubt, &mut timeouts, &read).await;
             *deadline = timeouts.deadline;
             let (error, kind) = match result {
@@ -170,14 +170,21 @@ impl ClientInner {
         nodes_of(&self.names).iter().any(is_untried)
     }
 
-    /// Returns the timeouts for an attempt. `silences` counts the earlier attempts whose node was silent or
-    /// unreachable.
-    fn attempt_timeouts(&self, call: &Call, deadline: Deadline, attempt: u32, silences: usize) -> Timeouts {
+    /// Returns the timeouts for an attempt. `failures` counts the earlier ones, free or not, and `silences` those whose
+    /// node was silent or unreachable.
+    fn attempt_timeouts(
+        &self,
+        call: &Call,
+        deadline: Deadline,
+        attempt: u32,
+        failures: usize,
+        silences: usize,
+    ) -> Timeouts {
         // Giving up on a node early only helps if another one can be tried. A single address may be a balancer's.
         let has_other_node = |tried: usize| {
             attempt < self.limits.attempts && (tried < 2 || tried < nodes_of(&self.names).len())
         };
-        let default_connect = has_other_node(attempt as usize).then_some(CONNECT_TIMEOUT);
+        let default_connect = has_other_node(failures + 1).then_some(CONNECT_TIMEOUT);
         let can_retry = call.retry.after(FailureKind::NoResponse, &mut 0) != NextAttempt::None;
         let default_silence = (can_retry && has_other_node(silences + 1)).then_some(ATTEMPT_TIMEOUT);
 

@@ -53,7 +53,8 @@ class Attempts:
         is_last = attempt >= self._retries.attempts
         has_all_time = is_last or self._silences + 1 >= count or self._kind == "write once"
         timeout = self._retries.attempt_timeout or (math.inf if has_all_time else ATTEMPT_TIMEOUT)
-        if (is_last or attempt >= count) and not self._has_untried_address(node, nodes):
+        is_last_node = max(attempt, len(self.tried) + 1) >= count
+        if (is_last or is_last_node) and not self._has_untried_address(node, nodes):
             return timeout, timeout
         return timeout, CONNECT_TIMEOUT
 
