@@ -279,7 +279,7 @@ impl DataType {
         self.delete(arrivals.deleted);
         self.state.subtract(removed);
         if let Some(deferred) = removed.deferred() {
-            self.state.apply_removals(deferred);
+            self.state.apply_removals(deferred, &self.clock);
         }
         self.deferred.remove_arrived(&self.clock, arrivals);
     }
@@ -370,7 +370,7 @@ impl DataType {
             return;
         }
 
-        self.state.apply_removals(&self.deferred);
+        self.state.apply_removals(&self.deferred, &self.clock);
         self.deferred.remove_completed(&self.clock);
     }
 

@@ -154,10 +154,16 @@ impl DeferredRemovals {
         }
     }
 
-    /// Returns the dots that removes are waiting for, each with those removes.
-    pub(super) fn groups(&self) -> impl Iterator<Item = (VersionVector, &BTreeSet<Removal>)> {
-        let groups = self.0.iter();
-        groups.map(|(dots, removals)| (dots.iter().copied().collect(), removals))
+    /// Returns the dots that removes are waiting for, each with those removes. The context of an expired value
+    /// lists no generations, so they are taken from `clock`.
+    pub(super) fn groups(
+        &self,
+        clock: &VersionVector,
+    ) -> impl Iterator<Item = (VersionVector, &BTreeSet<Removal>)> {
+        self.0.iter().map(|(dots, removals)| {
+            let awaited: VersionVector = dots.iter().copied().collect();
+            (awaited.with_generations_of(clock), removals)
+        })
     }
 
     pub(super) fn remove_completed(&mut self, clock: &VersionVector) {
@@ -168,7 +174,7 @@ impl DeferredRemovals {
 
 impl Form {
     /// Removes the content that the `deferred` removes were waiting for, as far as it has arrived.
-    pub(super) fn apply_removals(&mut self, deferred: &DeferredRemovals) {
+    pub(super) fn apply_removals(&mut self, deferred: &DeferredRemovals, clock: &VersionVector) {
         self.change(
             |selection| {
                 for removal in deferred.0.values().flatten() {
@@ -176,7 +182,7 @@ impl Form {
                 }
             },
             |state| {
-                for (seen, removals) in deferred.groups() {
+                for (seen, removals) in deferred.groups(clock) {
                     for removal in removals {
                         state.remove_known(removal, &seen);
                     }

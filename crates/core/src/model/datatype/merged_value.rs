@@ -106,8 +106,8 @@ impl MergedValue {
                 merged.remove_attempts_missed_by(value);
             }
         }
-        for (awaited, removals) in self.removed.deferred().iter().flat_map(|all| all.groups()) {
-            merged.remove_missed_attempts(&removals.iter(), &awaited);
+        if let Some(deferred) = self.removed.deferred() {
+            merged.remove_attempts_missed_by_deferred(deferred);
         }
     }
 

@@ -137,6 +137,18 @@ impl RemovedCounts {
         self.retain(&|dot| !dropped.contains(&dot));
     }
 
+    /// Drops the totals of each generation that has a successor within `seen`. Its counts cannot grow any more, so
+    /// a write with that causal history removes them whole.
+    pub(crate) fn forget_ended_generations(&mut self, seen: &VersionVector) {
+        let dots = self.totals().map(Totals::dots).unwrap_or_default();
+        for lane in seen.entries() {
+            let is_seen = |dot: &Dot| dot.actor.is_generation_of(lane.actor) && dot.counter <= lane.counter;
+            if let Some(latest) = dots.iter().copied().filter(is_seen).max_by_key(|dot| dot.counter) {
+                self.retain(&|dot| !is_seen(&dot) || dot.actor == latest.actor);
+            }
+        }
+    }
+
     fn retain(&mut self, is_kept: &impl Fn(Dot) -> bool) {
         if let Some(totals) = self.totals()
             && !totals.dots().into_iter().all(is_kept)

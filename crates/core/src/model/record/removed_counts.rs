@@ -18,7 +18,11 @@ impl Record {
             return Err(Refusal::Changed);
         }
         if let Some(counts) = &write.read_counts {
-            return Ok(counts.clone());
+            // The write can also replace tombstones that its read has missed.
+            let mut removed = self.siblings.inherited_counts(past);
+            removed.join(counts);
+            removed.forget_ended_generations(past);
+            return Ok(removed);
         }
 
         // The versions that have not arrived may have counts or deferred removes, unless the key is known to be of another kind.
@@ -34,6 +38,18 @@ impl Record {
 impl Siblings {
     /// Returns the totals that a write with the causal history `seen` must keep in place of these versions.
     pub(crate) fn counts_seen_by(&self, seen: &VersionVector) -> Result<RemovedCounts, Refusal> {
+        let mut removed = self.inherited_counts(seen);
+        for kind in [Kind::Counter, Kind::Map] {
+            if self.kinds().any(|found| found == kind) {
+                removed.join(&MergedValue::of(self, kind).counts_seen_by(seen)?);
+            }
+        }
+        removed.forget_ended_generations(seen);
+        Ok(removed)
+    }
+
+    /// Returns the totals and deferred removes of earlier writes that one with the causal history `seen` takes over.
+    fn inherited_counts(&self, seen: &VersionVector) -> RemovedCounts {
         let mut removed = RemovedCounts::NONE;
         let mut deferred = DeferredRemovals::default();
         // Even a version that `seen` does not cover may go: it can expire, or be an earlier attempt of the write.
@@ -46,14 +62,7 @@ impl Siblings {
         }
         removed.limit(seen);
         let deferred = deferred.after_delete(removed.deferred(), seen);
-        removed = removed.with_deferred(deferred);
-
-        for kind in [Kind::Counter, Kind::Map] {
-            if self.kinds().any(|found| found == kind) {
-                removed.join(&MergedValue::of(self, kind).counts_seen_by(seen)?);
-            }
-        }
-        Ok(removed)
+        removed.with_deferred(deferred)
     }
 
     /// Returns whether this state covers all the versions in `context`.

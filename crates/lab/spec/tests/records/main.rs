@@ -20,7 +20,7 @@ use std::ops::Range;
 
 use cartwheel_core::datatype::Kind;
 
-use self::steps::{Setup, Source, Step, Subject, What};
+use self::steps::{Ending, Setup, Source, Step, Subject, What};
 use self::world::{Failure, World};
 
 fn run(setup: &Setup, steps: &[Step]) -> Result<(), (usize, Failure)> {
@@ -169,6 +169,58 @@ fn a_set_stays_replaced_after_the_plain_value_has_expired() {
         write(1, ADD_TEA, Source::None, None),
         write(0, ADD_TEA, Source::None, None),
     ]);
+}
+
+#[test]
+fn a_deferred_remove_covers_a_generation_that_had_expired_for_its_read() {
+    check_set(&[
+        write(0, ADD_TEA, Source::None, Some(1)),
+        write(0, ADD_MILK, Source::None, Some(1)),
+        Step::Read { client: 0, at: 0 },
+        write(1, REMOVE_MILK, Source::LastRead, None),
+    ]);
+}
+
+#[test]
+fn the_tombstone_of_a_counter_does_not_grow_with_its_expiries() {
+    let setup = Setup {
+        subject: Subject::DataType(Kind::Counter),
+        request_ids_max: 256,
+        steps_without_logs: 0,
+        retries_max: 2,
+    };
+    let round = [
+        write(0, What::Usual(0), Source::None, Some(1)),
+        write(0, What::Usual(0), Source::None, None),
+        Step::Empty { by: Ending::Delete },
+    ];
+    run(&setup, &round.repeat(200)).unwrap();
+}
+
+#[test]
+fn a_delete_keeps_the_totals_of_a_retained_tombstone_that_its_read_has_missed() {
+    let setup = Setup {
+        subject: Subject::DataType(Kind::Counter),
+        request_ids_max: 256,
+        steps_without_logs: 0,
+        retries_max: 32,
+    };
+    let count = |at| write(at, What::Usual(0), Source::None, None);
+    // A read has the counts only in every other step.
+    for idle_steps in 0..2 {
+        let mut steps = vec![Step::Sweep { at: 0 }; idle_steps];
+        steps.extend([
+            count(0),
+            Step::Read { client: 0, at: 0 },
+            count(1),
+            Step::Sync { from: 1, to: 0 },
+            write(0, What::Delete, Source::NewRead, None),
+            count(1),
+            Step::Stamp { at: 0 },
+            write(0, What::Delete, Source::LastRead, None),
+        ]);
+        run(&setup, &steps).unwrap();
+    }
 }
 
 #[test]

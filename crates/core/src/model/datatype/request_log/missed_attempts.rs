@@ -20,7 +20,8 @@ use alloc::vec::Vec;
 use super::{LoggedRequest, PlaceHash, RequestLog};
 use crate::model::datatype::dots::DotStore;
 use crate::model::datatype::{
-    DataType, DotSet, Entry, Field, FieldValue, Map, Register, Removal, RemovalTarget, Set, State,
+    DataType, DeferredRemovals, DotSet, Entry, Field, FieldValue, Map, Register, Removal, RemovalTarget, Set,
+    State,
 };
 use crate::model::encodings::attempt::RequestHash;
 use crate::model::version::{Dot, VersionVector, WriteHash};
@@ -63,11 +64,18 @@ impl DataType {
         );
     }
 
-    /// Applies the removes in `version`, which has been merged into this value, to the attempts that it has missed.
-    pub(in crate::model::datatype) fn remove_attempts_missed_by(&mut self, version: &Self) {
-        for (awaited, removals) in version.deferred.groups() {
+    pub(in crate::model::datatype) fn remove_attempts_missed_by_deferred(
+        &mut self,
+        deferred: &DeferredRemovals,
+    ) {
+        for (awaited, removals) in deferred.groups(&self.clock.clone()) {
             self.remove_missed_attempts(&removals.iter(), &awaited);
         }
+    }
+
+    /// Applies the removes in `version`, which has been merged into this value, to the attempts that it has missed.
+    pub(in crate::model::datatype) fn remove_attempts_missed_by(&mut self, version: &Self) {
+        self.remove_attempts_missed_by_deferred(&version.deferred);
 
         let Some(missed) = self.log.attempts_missed_by(&version.clock, &version.log) else {
             return;
