@@ -117,8 +117,9 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     (
         "two-empty-founders",
         &[
-            "n2 had also lost data due to the fault at 3.000 s",
-            "n3 could not be reached during the fault at 2.000 s",
+            "n1 lost it due to the fault at 3.000 s",
+            "n2 lost it due to the fault at 3.000 s",
+            "during the fault at 2.000 s (n3 is cut off)",
         ],
         &["at 0.300 s (", "clock"],
     ),

@@ -32,7 +32,7 @@ const NO_DISKS: &str = "[disk]\nread.fixed.value = '0s'\nwrite.fixed.value = '0s
 #[test]
 #[ignore = "second tier: slow"]
 fn rows_agree_with_the_metrics_of_the_report() {
-    let faults = "[[fault]]\ncrash = { at = '1s', lasts = '1s', node = 2 }";
+    let faults = "[network]\nloss = 0.02\n[[fault]]\ncrash = { at = '1s', lasts = '1s', node = 2 }";
     let scenario = scenario(
         3,
         &format!("nodes = 5\nr = 1\nw = 1\n{CARTS}retries = 0\n{faults}"),

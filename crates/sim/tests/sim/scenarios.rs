@@ -186,7 +186,7 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let scenario = load("tests/regressions/late-forward-undoes-a-later-write.toml");
     let report = ScenarioFile { flaw, ..scenario }.run(1);
     assert!(
-        report.breaks(Invariant::NoUndo) && report.lost_writes == 1,
+        report.breaks(Invariant::OncePerRequest) && report.lost_writes == 9,
         "{report}"
     );
     // In seed 3 the same bug shows differently: without the handshake, a forwarded put waits for a

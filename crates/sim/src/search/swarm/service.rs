@@ -63,8 +63,10 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut ScenarioFil
     scenario.settle = settle(&scenario.cluster);
 
     scenario.network = NetworkSpec::default();
+    let nodes = scenario.cluster.nodes;
+    let slow = scenario.disk.slow.take();
     scenario.disk = DiskSpec {
-        slow: scenario.disk.slow.take(),
+        slow: slow.filter(|disks| disks.iter().all(|disk| disk.node <= nodes)),
         ..DiskSpec::default()
     };
     scenario.zone = Vec::new();

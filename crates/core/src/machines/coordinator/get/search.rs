@@ -7,6 +7,7 @@
 //! 1. It waits for the remaining homes.
 //! 2. It asks all fallbacks, because any of them may have refused the write too.
 //! 3. It asks the homes again, because a fallback may have delivered its hint in between, and dropped its copy.
+//!    If all fallbacks have rejected the read, that would only prolong the overload, and could not rule out the write.
 
 use alloc::vec::Vec;
 
@@ -66,6 +67,9 @@ impl Get {
 
         let is_expected_home = |read: &ReplicaRead| read.role == Role::Home && read.may_reply(cx);
         let is_missing = |read: &ReplicaRead| read.reply.is_none() && !cx.is_down(read.node);
+        let is_searched_fallback = |read: &ReplicaRead| {
+            read.role == Role::Fallback && read.reply != Some(Err(ReplicaError::Overloaded))
+        };
         if self.reads.iter().any(is_expected_home) {
             Step::Wait
         } else if self.fallbacks.iter().any(|node| !cx.is_down(*node)) {
@@ -74,9 +78,7 @@ impl Get {
             Step::Wait
         } else if self.is_for_write() && self.may_be_on_overloaded_nodes(cx) {
             Step::Fail(cx.overloaded_error(Overload::Storage))
-        } else if self.search.repeated_at.is_none()
-            && self.reads.iter().any(|read| read.role == Role::Fallback)
-        {
+        } else if self.search.repeated_at.is_none() && self.reads.iter().any(is_searched_fallback) {
             Step::AskHomesAgain
         } else {
             Step::Respond
