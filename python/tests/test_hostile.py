@@ -1,5 +1,6 @@
 """Tests what the default scenarios accept, find and explain."""
 
+import re
 import subprocess
 import sys
 import time
@@ -65,6 +66,30 @@ def test_a_stale_query_is_a_cause_and_is_counted():
     story = story_of(app_of(requires))
     assert "queried number_int of users" in story and "That result was stale" in story
     assert cartwheel.fuzz(app_of(finds), seeds=20).met["go"]["stale_read"] > 0
+
+
+def test_a_stale_read_that_skips_a_delete_is_blamed():
+    class Sessions(cartwheel.App):
+        def __init__(self):
+            self.open, self.closed = [], []
+
+        @cartwheel.visit
+        def login(self, v):
+            v.client.put("tokens", str(v.id), v.id)
+            self.open.append(v.id)
+
+        @cartwheel.visit
+        def logout(self, v):
+            key = str(self.open.pop() if self.open else 0)
+            token = v.client.get("tokens", key)
+            if token.is_found:
+                v.client.delete("tokens", key, token.context)
+            self.closed.append(key)
+
+        def check(self, v):
+            assert not any(v.client.get("tokens", key).is_found for key in self.closed)
+
+    assert re.search(r"logout #\d+ read tokens/\d+ at \S+ s, and got not found. That read was stale", story_of(Sessions))
 
 
 def test_a_client_pauses_in_the_middle_of_a_visit():

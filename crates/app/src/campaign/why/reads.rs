@@ -6,6 +6,7 @@ use cartwheel_core::Answer;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_sim::words::counted;
 
 use super::merges::merging;
 use super::writes::Write;
@@ -32,10 +33,12 @@ impl<'a> Inquiry<'a> {
             seen: Some(original.context()),
             ..original.clone()
         };
-        self.passes(Variation::Requests(Changes::from([(
-            read.position,
-            Change::Answer(answer),
-        )])))
+        self.passes_with_answer(read, answer)
+    }
+
+    fn passes_with_answer(&self, read: &Access, answer: Answer) -> bool {
+        let changes = Changes::from([(read.position, Change::Answer(answer))]);
+        self.passes(Variation::Requests(changes))
     }
 
     /// Looks for a write that was acknowledged before the read started, but is missing from its result.
@@ -48,25 +51,52 @@ impl<'a> Inquiry<'a> {
                 && !write.is_known_to(answer)
         };
         let missed: Vec<&Write<'_>> = self.writes_of(&read.key).filter(is_missed).collect();
-        let last = missed.last()?;
-
-        let states = missed.iter().filter_map(|write| write.acknowledgement());
-        let fresh = states.fold(answer.siblings.clone(), |all, one| {
-            all.merge(&one.siblings, Policy::KeepSiblings)
-        });
-        if !self.passes_with(index, fresh) {
+        if missed.is_empty() || !self.passes_after(read, answer, &missed) {
             return None;
         }
 
+        // The shortest prefix that suffices needs its last write.
+        let counts = Vec::from_iter(1..missed.len());
+        let needed =
+            missed[counts.partition_point(|count| !self.passes_after(read, answer, &missed[..*count]))];
+        let others = match missed.len() - 1 {
+            0 => String::new(),
+            count => format!(", and it missed {}", counted(count, "other write")),
+        };
         let remark = format!(
             "That read was stale, which is possible unless PR + PW > N: the write of {} was acknowledged before \
-             it began. With a fresh response, the run passes",
-            last.first.who
+             it began{others}. With a fresh response, the run passes",
+            needed.first.who
         );
         Some(Finding::new(
             &read.key,
-            [Event::from(*last), Event::from(read).remark(remark).blamed()],
+            [Event::from(needed), Event::from(read).remark(remark).blamed()],
         ))
+    }
+
+    /// Returns whether the failure goes away if `read` has seen the acknowledged `writes`, beside its `answer`.
+    fn passes_after(&self, read: &Access, answer: &Answer, writes: &[&Write<'a>]) -> bool {
+        let mut state = answer.siblings.clone();
+        // A write that follows the read must be able to replace them.
+        let mut seen = answer.context();
+        for acknowledged in writes.iter().filter_map(|write| write.acknowledgement()) {
+            state = state.merge(&acknowledged.siblings, Policy::KeepSiblings);
+            seen.0.join(&acknowledged.context().0);
+        }
+
+        let policy = if read.keeps_one_value {
+            Policy::OneValue
+        } else {
+            Policy::KeepSiblings
+        };
+        self.passes_with_answer(
+            read,
+            Answer {
+                siblings: state.visible(policy),
+                seen: Some(seen),
+                ..answer.clone()
+            },
+        )
     }
 
     /// Looks for values that are missing from the read, or that it should have returned without their
@@ -197,6 +227,7 @@ impl<'a> Inquiry<'a> {
             fate = Some("No write replaced it, but it had a time to live");
         } else if wanted.is_known_to(answer) {
             fate = Some("Another write replaced it without reading it, as happens in a single-value bucket");
+            finding.kind = Kind::Effect;
         } else {
             fate = Some("The read below does not show that yet");
         }

@@ -250,7 +250,18 @@ impl<'a> Inquiry<'a> {
             }
 
             let who = &write.first.who;
-            let failed = Event::from(*write).remark("But the write took effect, which can happen");
+            let (remark, condition) = if write.has_failed() {
+                (
+                    "But the write took effect, which can happen",
+                    "the failed write has no effect",
+                )
+            } else {
+                (
+                    "It had taken effect, but had no response yet",
+                    "that write has no effect",
+                )
+            };
+            let failed = Event::from(*write).remark(remark);
             let mut finding = Finding::new(write.key(), [failed.blamed()]);
             let mut retries = self.writes.iter().filter(|later| later.is_retry_of(write));
             if let Some(retry) = retries.find(|retry| retry.has_taken_effect()) {
@@ -272,7 +283,7 @@ impl<'a> Inquiry<'a> {
             experiments.push(Experiment {
                 position: write.first.position,
                 change: failure_of(write, ClientError::Timeout { needed: 2, got: 0 }),
-                condition: "the failed write has no effect",
+                condition,
                 finding,
             });
         }
