@@ -29,7 +29,7 @@ find_profdata() {
   for tool in "$(rustc --print target-libdir)/../bin/llvm-profdata" "llvm-profdata-$version" llvm-profdata; do
     if [[ $("$tool" --version 2>/dev/null) == *"version $version."* ]]; then echo "$tool"; return; fi
   done
-  fail "llvm-profdata $version is missing; run \`rustup component add llvm-tools\`, or put conda-forge's llvm-tools=$version on the PATH"
+  fail "llvm-profdata $version is missing; run \`rustup component add llvm-tools\`, or install Debian's llvm-$version"
 }
 
 load_a_cluster() { # load_a_cluster DIRECTORY

@@ -3,19 +3,15 @@
 # x86-64. Needs Debian's qemu-user, gcc-aarch64-linux-gnu and libc6-dev-arm64-cross.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+source ci/cross.sh
 source ci/nodes.sh
 target=aarch64-unknown-linux-gnu
 build=$(realpath -m "${CARGO_TARGET_DIR:-target}")/arm
 port=${PORT:-27100}
 
-# Without `rustup target add`, the standard library is compiled from conda-forge's sources.
-if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
-  version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-  [ -d "$build/rust" ] || micromamba create -y -q -p "$build/rust" -c conda-forge "rust>=$version" "rust-src>=$version"
-  export PATH=$build/rust/bin:$PATH RUSTC_BOOTSTRAP=1 CARGO_UNSTABLE_BUILD_STD=std
-fi
+use_target $target "$build/rust"
 CARGO_INCREMENTAL=0 CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
-  cargo build --profile quick --locked --target $target --target-dir "$build"
+  cargo build --profile quick --locked "${cross[@]}" --target-dir "$build"
 cartwheel=(qemu-aarch64 -L /usr/aarch64-linux-gnu "$build/$target/quick/cartwheel")
 
 "${cartwheel[@]}" sim run lesson-hints

@@ -4,23 +4,17 @@
 #   ci/site/playground.sh [clippy]      `clippy` lints the WebAssembly crate instead
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+source ci/cross.sh
 wasm=wasm32-unknown-unknown
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
 
-older=()
-if [ ! -d "$(rustc --print target-libdir --target $wasm)" ]; then
-  command -v micromamba >/dev/null || { echo "Rust cannot build for $wasm; run: rustup target add $wasm"; exit 1; }
-  [ -d "$target/wasm/rust" ] || micromamba create -y -q -p "$target/wasm/rust" -c conda-forge rust=1.96.0 rust-std-$wasm=1.96.0
-  PATH=$target/wasm/rust/bin:$PATH
-  # conda-forge has no newer one, and these crates need none.
-  older=(--ignore-rust-version)
-fi
+use_target $wasm "$target/wasm/rust"
 
 # A scenario can come from anybody's link, so the memory has a limit: 1 GiB, of which 8 MiB are the stack.
 # Paths in panic messages must not reveal the directories of the machine that built the page.
 export RUSTFLAGS="-Clink-arg=--max-memory=1073741824 -Clink-arg=-zstack-size=8388608 --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo"
-options=(--package cartwheel-playground --target "$wasm" --target-dir "$target/wasm/build" --locked "${older[@]}")
+options=(--package cartwheel-playground "${cross[@]}" --target-dir "$target/wasm/build" --locked)
 if [ "${1-}" = clippy ]; then
   exec cargo clippy "${options[@]}" -- -D warnings
 fi
