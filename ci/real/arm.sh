@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds for ARM Linux, and runs a scenario, 100 seeds and three nodes under QEMU. The digests must be those of
-# x86-64. Needs Debian's qemu-user, gcc-aarch64-linux-gnu and libc6-dev-arm64-cross.
+# x86-64. Needs Debian's qemu-user, g++-aarch64-linux-gnu and libc6-dev-arm64-cross.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 source ci/cross.sh

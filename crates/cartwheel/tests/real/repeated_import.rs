@@ -104,6 +104,7 @@ fn assert_has(node: &Node, rows: &[Value], when: &str) {
 }
 
 /// Imports `file` at the first node, while it is the only one that can store anything, and then kills it.
+#[cfg(target_os = "linux")]
 fn leave_writes_on_one_node(cluster: &mut Cluster, file: &str) {
     for node in &cluster.nodes[1..] {
         node.limit_files(Some(0));
@@ -132,6 +133,7 @@ fn bring_back(cluster: &mut Cluster) {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn writes_that_only_a_dead_node_has_count_once() {
     let mut cluster = cluster(&["request_timeout_ms = 1500"]);
     let file = path_in(&cluster, "rows.jsonl");

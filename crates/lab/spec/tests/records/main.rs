@@ -299,6 +299,11 @@ fn a_retry_that_stands_for_another_add_is_not_withdrawn() {
 }
 
 #[test]
+fn a_remove_of_a_retried_increment_keeps_an_increment_that_only_its_retries_have_seen() {
+    check_all(15_075..15_076, steps::retried_history);
+}
+
+#[test]
 fn a_removed_add_whose_retry_overwrites_another_retried_add_does_not_take_that_along() {
     let setup = Setup {
         subject: Subject::DataType(Kind::Set),

@@ -260,10 +260,16 @@ impl MissedAttempts<'_> {
                 self.remove_assignments(register, place, Some(kept));
             }
             (FieldValue::Register(register), None) => self.remove_assignments(register, place, None),
-            // A count that has other increments too stays, and readers subtract the attempt.
-            (FieldValue::Counter(counter), None) => counter.0.retain(|&actor, count| {
-                count.origin.first != count.counter || !self.dots.contains(&count.dot(actor))
-            }),
+            // Beside other increments, the attempts stay, and readers subtract them. If a retry's count were gone, a
+            // withdrawal would conclude that the remove had seen all that the retry had.
+            (FieldValue::Counter(counter), None) => {
+                let has_only_attempts = counter.0.iter().all(|(&actor, count)| {
+                    count.origin.first == count.counter && self.dots.contains(&count.dot(actor))
+                });
+                if has_only_attempts {
+                    counter.0.clear();
+                }
+            }
             _ => {}
         }
     }
