@@ -89,7 +89,9 @@ def test_a_stale_read_that_skips_a_delete_is_blamed():
         def check(self, v):
             assert not any(v.client.get("tokens", key).is_found for key in self.closed)
 
-    assert re.search(r"logout #\d+ read tokens/\d+ at \S+ s, and got not found. That read was stale", story_of(Sessions))
+    assert re.search(
+        r"logout #\d+ read tokens/\d+ at \S+ s, and got not found. That read was stale", story_of(Sessions)
+    )
 
 
 def test_a_client_pauses_in_the_middle_of_a_visit():
