@@ -146,6 +146,11 @@ costs:
 protos:
     cargo run --locked --manifest-path ci/protos/Cargo.toml
 
+# Write the manual's tables of oracles and counters from their doc comments.
+[group("regenerate")]
+tables:
+    ci/docs/tables.py
+
 # Draw the figures of the docs again.
 [group("regenerate")]
 figures:

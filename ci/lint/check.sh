@@ -29,6 +29,7 @@ ci/lint/core-is-pure.sh
 ci/lint/shared-build.sh
 python3 -B ci/lint/test_layers.py
 python3 -B ci/lint/layers.py
+ci/docs/tables.py --check
 
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
 command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: ci/tools.sh install"; exit 1; }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
 /// An event counted during a run. Scenario files and reports use snake case, such as `hints_refused`.
+/// The manual's table is generated from these comments.
 #[derive(
     VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -12,7 +13,7 @@ use strum::{Display, VariantArray};
 pub enum Counter {
     /// A node stored a hint.
     HintsStored,
-    /// A node refused to store a hint, because the hints for that home had reached their size limit.
+    /// A node refused to store a hint, because of `hint_bytes_max` or `hints = false`.
     HintsRefused,
     /// A node delivered a hint.
     HintsDelivered,
@@ -34,7 +35,7 @@ pub enum Counter {
     BackgroundThrottles,
     /// See [`Fault::Crash`](crate::scenario::Fault::Crash).
     Crashes,
-    /// A crash lost updates that had been applied but not synced.
+    /// A crash lost updates that had not been synced.
     UnsyncedUpdatesLost,
     /// See [`Fault::Partition`](crate::scenario::Fault::Partition).
     Partitions,
@@ -74,7 +75,7 @@ pub enum Counter {
     RollingRestarts,
     /// A disk started acknowledging syncs without performing them.
     LyingSyncs,
-    /// A crash lost an update that the disk had acknowledged as synced.
+    /// A key lost an update that the disk had confirmed as synced.
     SyncedUpdatesLost,
     /// On startup, the last batch in the journal was incomplete.
     TornBatches,
@@ -96,9 +97,9 @@ pub enum Counter {
     MessagesDuplicated,
     /// A hint was redirected to the new homes of its key.
     HintsRedirected,
-    /// The ring changed.
+    /// A node adopted another ring.
     RingChanges,
-    /// A node had used a ring version that lost to another one.
+    /// A committed ring lost to a concurrent one.
     RingsSuperseded,
     /// A new home received all records of a partition.
     PartitionsReceived,
@@ -126,25 +127,23 @@ pub enum Counter {
     PropsSet,
     /// A message was delayed, so that later messages overtook it.
     MessagesDelayed,
-    /// Several dots were issued for one request, by several coordinators or by one that had restarted.
+    /// A retried request got several dots, from several coordinators or from one that had restarted.
     RequestsDoneTwice,
-    /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or
-    /// a request was applied twice.
+    /// A superseded version remained at the end, under the exemption `pruned_past` or `repeated_by_client`.
     FalseSiblingsExplained,
     /// A delete was acknowledged.
     Deletes,
-    /// A get returned neither a write acknowledged before it started, nor a version that had seen that
-    /// write.
+    /// A get missed a write that was acknowledged before it started. Unknown for data types.
     StaleReads,
-    /// A client crashed.
+    /// A client crashed during a request.
     ClientCrashes,
-    /// A visit began late, because its client was still busy with an earlier visit.
+    /// A visit began late, because no client was idle.
     LateVisits,
     /// A client put a value without having read the key.
     BlindPuts,
     /// A client put a value with the context of an earlier visit.
     Updates,
-    /// A client ran a YCSB scan.
+    /// A client ran a scan, which reads several keys.
     Scans,
     /// See [`Fault::SetType`](crate::scenario::Fault::SetType).
     TypesSet,
@@ -152,11 +151,11 @@ pub enum Counter {
     Listings,
     /// A listing failed.
     ListingsFailed,
-    /// A write was refused, because its key's siblings had reached their size limit.
+    /// A write was refused, because its key had reached a limit on siblings.
     SiblingsRefused,
     /// A node answered another node's read with a digest.
     DigestReplies,
-    /// A visit arrived during the run, but its client was busy with earlier visits until the end.
+    /// A visit never began, because no client was idle until the end.
     MissedVisits,
     /// A process was killed, but its machine kept running.
     Kills,
@@ -178,13 +177,13 @@ pub enum Counter {
     RecordsTooLarge,
     /// A node kept the data on a stale or damaged disk, because too few other nodes had all of theirs.
     OldDataKept,
-    /// Deleted values that damage had uncovered, and that the store's repair removed again.
+    /// Damage had uncovered a deleted value, and the store's repair removed it again.
     UncoveredValuesRemoved,
-    /// A client removed an item from a cart, and got an acknowledgement.
+    /// A removal from a cart was acknowledged.
     ItemsRemoved,
-    /// A removed item reappeared in the merged result of a later get that had seen the removal.
+    /// A removed item came back, when a later get merged siblings.
     RemovalsUndone,
-    /// A get returned a version alongside another whose writer had seen it.
+    /// A get returned a version alongside one that supersedes it. Unknown for data types.
     FalseConflicts,
     /// A request or a response was lost, because a fault had cut the client off from the node.
     ClientMessagesLost,
@@ -194,7 +193,7 @@ pub enum Counter {
     NRaises,
     /// An operator cancelled a ring change.
     Cancellations,
-    /// A disk or a response showed a write as expired. Each write counts once.
+    /// A write expired before it had been replaced everywhere.
     ValuesExpired,
     /// A connection between two nodes broke, or its sender closed it.
     ConnectionsClosed,
@@ -212,7 +211,7 @@ pub enum Counter {
     LoadSpikes,
     /// The nodes' clocks had offsets, or drifted.
     ClockErrors,
-    /// A coordinator sent a read again that its replica had not answered yet.
+    /// A coordinator sent a read again before its replica had answered, which costs another disk read.
     ReadsResent,
 }
 

@@ -6,12 +6,13 @@ use cartwheel_check::{Guarantee, Service};
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-/// An invariant that an oracle checks. See `docs/contribute/exact-checks.md` for the definitions.
+/// An invariant that an oracle checks. The manual's table is generated from these comments, and
+/// `docs/contribute/exact-checks.md` has the exact definitions.
 #[derive(
     VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize,
 )]
 pub enum Invariant {
-    /// No dot is issued twice.
+    /// A dot identifies one write.
     DotUnique,
     /// An actor's counter only increases, and only the actor's own node uses it.
     ClockMonotone,
@@ -25,7 +26,7 @@ pub enum Invariant {
     Regular,
     /// Quorums of successive ring versions overlap.
     Overlap,
-    /// Partitions are placed on the right nodes, and records on their homes.
+    /// The ring is balanced, and only a key's homes keep its record.
     Placement,
     /// A node drops data only once the right other nodes hold it durably.
     HandoffSafe,
