@@ -1,5 +1,7 @@
 //! Finds out what a failure depends on, by repeating its run with changes.
 
+use std::cell::Cell;
+
 use cartwheel_sim::cause::{Cause, Effort, Suspects};
 use cartwheel_sim::scenario::AppVisit;
 use cartwheel_sim::{Observers, ScenarioFile};
@@ -59,8 +61,10 @@ impl Campaign<'_> {
     fn test_requests(&self, failed: &Outcome, failure: (&str, &str), cause: &mut Cause) -> Focus {
         // A failure that needs a long run also needs longer experiments.
         let budget = self.budget(SECONDS_MAX.max(self.settings.shrink_seconds));
+        let is_cut_short = Cell::new(false);
         let run = |scenario: &ScenarioFile, story, variation: &Variation| {
             if !budget.is_left() || self.subject.is_stopped() {
+                is_cut_short.set(true);
                 return None;
             }
             let outcome = self.run_in(
@@ -83,7 +87,14 @@ impl Campaign<'_> {
             }
             Some(outcome)
         };
-        why::explain(failed, failure, self.subject.definition(), &repeat, cause)
+        let focus = why::explain(failed, failure, self.subject.definition(), &repeat, cause);
+        if is_cut_short.get() {
+            cause.say(
+                "Cartwheel ran out of time before it had tested every possible cause. Allow more time for \
+                 shrinking, and replay the saved case",
+            );
+        }
+        focus
     }
 
     fn test_suspects(&self, outcome: &Outcome, cause: &mut Cause) {

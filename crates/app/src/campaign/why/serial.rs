@@ -50,11 +50,6 @@ impl Inquiry<'_> {
             finding
                 .conclusions
                 .push("Cartwheel cannot tell which read or write caused the failure".into());
-            if serial.is_none() {
-                finding
-                    .conclusions
-                    .push("It may have run out of time, so replay the saved case on a quiet machine".into());
-            }
         }
         finding
     }
