@@ -2,6 +2,7 @@
 
 import contextlib
 import inspect
+import time
 
 import pytest
 from small import CALM, app_of
@@ -124,6 +125,43 @@ def test_why_finds_a_mistake_that_an_unshrunk_run_has_twice(why):
 
     text = why(app_of(go, setup=setup, check=check), visits("1s", "2s"), shrink_seconds=0)
     assert "time to live" in text and "likewise the earlier ones" in text
+
+
+def test_items_that_successive_writes_drop_are_traced_to_the_first_write_that_matters(why):
+    def go(v):
+        found = v.client.get("inboxes", "ann")
+        v.client.put("inboxes", "ann", [*(found.json_values or [[]])[0], v.id][-2:], found.context)
+
+    def check(self, v):
+        assert {2, 3, 4, 5} <= set().union(*v.client.get("inboxes", "ann").json_values)
+
+    text = why(app_of(go, check=check), visits("1s", "2s", "3s", "4s", "5s"), shrink_seconds=0)
+    assert "That dropped the item 2. If this write and the later ones drop nothing, the run passes" in text
+
+
+def test_an_index_entry_that_every_update_would_drop_is_traced_to_the_first(why):
+    def setup(self, v):
+        v.client.put("users", "ann", "x", indexes={"city_bin": "Oslo"})
+
+    def go(v):
+        v.client.put("users", "ann", str(v.id), v.client.get("users", "ann").context)
+
+    def check(self, v):
+        assert v.client.get("users", "ann").contents[0].indexes
+
+    text = why(app_of(go, setup=setup, check=check), visits("1s", "2s", "3s"), shrink_seconds=0)
+    (line,) = [line for line in text.splitlines() if "That dropped its entry in the index `city_bin`" in line]
+    assert "go #1 wrote" in line
+
+
+def test_an_explanation_says_that_its_time_ran_out(why, monkeypatch):
+    def check(self, v):
+        assert not v.client.get("users", "ann").is_found
+
+    app = app_of(lambda v: v.client.put("users", "ann", "x"), check=check)
+    assert "ran out of time" not in why(app, visits("1s"))
+    monkeypatch.setenv("CARTWHEEL_DEADLINE", str(int(time.time()) - 600))
+    assert "ran out of time before it had tested every possible cause" in why(app, visits("1s"))
 
 
 def test_a_story_that_is_not_shrunk_shows_failed_requests_and_no_clocks(tmp_path):

@@ -40,7 +40,7 @@ const FINDINGS_MAX: usize = 3;
 
 /// The possible explanations, in the order in which they are tested.
 #[rustfmt::skip]
-const HYPOTHESES: [(Hypothesis, Tested, Rank); 16] = [
+const HYPOTHESES: [(Hypothesis, Tested, Rank); 17] = [
     (Hypothesis::WrongClocks,    Tested::Always,                             Rank::Clocks),
     (Hypothesis::Crashes,        Tested::Always,                             Rank::Outcome),
     (Hypothesis::Pauses,         Tested::Always,                             Rank::Circumstance),
@@ -52,6 +52,7 @@ const HYPOTHESES: [(Hypothesis, Tested, Rank); 16] = [
     (Hypothesis::SecondWinner,   Tested::Unless(Hypothesis::UnknownOutcome), Rank::Outcome),
     (Hypothesis::ReusedId,       Tested::Always,                             Rank::Outcome),
     (Hypothesis::DroppedPart,    Tested::Always,                             Rank::OtherRequest),
+    (Hypothesis::DroppedAgain,   Tested::WithoutCause,                       Rank::OtherRequest),
     // Many a run passes without one of its errors, or with another order, so these are a last resort.
     (Hypothesis::OthersRead,     Tested::WithoutCause,                       Rank::OtherRequest),
     (Hypothesis::OthersListing,  Tested::WithoutCause,                       Rank::OtherRequest),
@@ -80,6 +81,8 @@ enum Hypothesis {
     ReusedId,
     /// A write left out something that the key had.
     DroppedPart,
+    /// So did later writes, each of which is enough to make the run fail.
+    DroppedAgain,
     /// A read of another visit was stale.
     OthersRead,
     /// A listing of another visit returned the wrong keys.
@@ -251,6 +254,7 @@ impl<'a> Inquiry<'a> {
             Hypothesis::SecondWinner => self.second_winner(&self.suspect_writes(evidence)),
             Hypothesis::ReusedId => self.reused_id(),
             Hypothesis::DroppedPart => self.dropped_part(&self.suspect_writes(evidence)),
+            Hypothesis::DroppedAgain => self.dropped_again(&self.suspect_writes(evidence)),
             Hypothesis::OthersRead => {
                 let reads = self.reads(|read| read.who != self.who);
                 reads.into_iter().find_map(|index| self.stale_read(index))

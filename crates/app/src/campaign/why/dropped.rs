@@ -1,5 +1,7 @@
 //! Asks what would have happened if a put had kept a part of the value that it replaced.
 
+use std::collections::BTreeMap;
+
 use cartwheel_core::version::{Expiry, Value, Version};
 use cartwheel_riak::content::{Content, Pair};
 use serde_json::Value as Json;
@@ -8,11 +10,16 @@ use super::merges::{has_siblings, merging};
 use super::what_if::Experiment;
 use super::writes::Write;
 use super::{Event, Finding, Inquiry, SUSPECTS_MAX};
-use crate::gateway::Change;
+use crate::gateway::{Change, Changes};
+use crate::run::Variation;
 use crate::story::{bytes_in_words, value_beside};
 
 /// How many of the dropped parts a finding names.
 const NAMED_MAX: usize = 3;
+/// How many of the latest writes are changed in one run.
+const CHAIN_MAX: usize = 512;
+
+const PARTS: [Part; 4] = [Part::Indexes, Part::Metadata, Part::Expiry, Part::Json];
 
 #[derive(Clone, Copy)]
 enum Part {
@@ -34,8 +41,7 @@ impl<'a> Inquiry<'a> {
     /// Tests whether the failure depends on one of `writes` that lacks something that the key had.
     pub(super) fn dropped_part(&self, writes: &[&Write<'a>]) -> Option<Finding> {
         let writes = &writes[writes.len().saturating_sub(2 * SUSPECTS_MAX)..];
-        let mut parts = [Part::Indexes, Part::Metadata, Part::Expiry, Part::Json].into_iter();
-        parts.find_map(|part| {
+        PARTS.into_iter().find_map(|part| {
             self.try_each(
                 writes
                     .iter()
@@ -45,13 +51,59 @@ impl<'a> Inquiry<'a> {
         })
     }
 
+    /// Like [`Self::dropped_part`], if later writes would drop again what one has kept.
+    pub(super) fn dropped_again(&self, writes: &[&Write<'a>]) -> Option<Finding> {
+        let writes = &writes[writes.len().saturating_sub(CHAIN_MAX)..];
+        PARTS.into_iter().find_map(|part| {
+            let with_start = |start: usize| Some((start, self.keeping(writes[start], part)?));
+            let mut drops = Vec::from_iter((0..writes.len()).filter_map(with_start));
+            let passes = |(start, _): &(usize, Experiment)| {
+                self.passes(Variation::Requests(self.all_keeping(&writes[*start..], part)))
+            };
+            if !passes(drops.first()?) {
+                return None;
+            }
+
+            // The shortest chain that suffices needs its first write.
+            let (_, mut first) = drops.swap_remove(drops[1..].partition_point(passes));
+            let remark = "If this write and the later ones drop nothing, the run passes";
+            first.finding.remark_on(first.position, remark.into());
+            Some(first.finding)
+        })
+    }
+
+    /// Returns the changes that make each of `writes` keep `part`, including what the earlier ones have kept.
+    fn all_keeping(&self, writes: &[&Write<'a>], part: Part) -> Changes {
+        let mut changes = Changes::new();
+        let mut changed = BTreeMap::new();
+        for write in writes {
+            let Some(mut restored) = Restored::unchanged(write) else {
+                continue;
+            };
+            for old in self.replaced_by(write) {
+                restored.add(part, changed.get(&(write.key(), old.dot)).unwrap_or(old), write);
+            }
+            if restored.parts.is_empty() {
+                continue;
+            }
+
+            let value = restored.content.to_value();
+            for version in &write.versions {
+                let with_parts = Version {
+                    value: value.clone(),
+                    expiry: restored.expiry.unwrap_or(version.expiry),
+                    ..(*version).clone()
+                };
+                changed.insert((write.key(), version.dot), with_parts);
+            }
+            changes.insert(write.first.position, Change::Put(value, restored.expiry));
+        }
+        changes
+    }
+
     /// Returns the experiment in which `write` keeps `part`, if it has dropped any of that.
     fn keeping(&self, write: &Write<'a>, part: Part) -> Option<Experiment> {
-        let mut restored = Restored {
-            content: content_of(write.first.value()?)?,
-            expiry: None,
-            parts: Vec::new(),
-        };
+        let mut restored = Restored::unchanged(write)?;
 
         let mut replaced = Vec::new();
         for old in self.replaced_by(write) {
@@ -107,6 +159,7 @@ impl<'a> Inquiry<'a> {
         let is_direct = |old: &&&Write<'a>| {
             !replaced
                 .iter()
+                .rev()
                 .any(|other| other.index != old.index && other.replaces(old))
         };
         let direct = replaced.iter().filter(is_direct);
@@ -115,6 +168,14 @@ impl<'a> Inquiry<'a> {
 }
 
 impl Restored {
+    fn unchanged(write: &Write<'_>) -> Option<Self> {
+        Some(Self {
+            content: content_of(write.first.value()?)?,
+            expiry: None,
+            parts: Vec::new(),
+        })
+    }
+
     fn add(&mut self, part: Part, old: &Version, write: &Write<'_>) {
         let Some(before) = content_of(&old.value) else {
             return;
