@@ -245,6 +245,9 @@ fn one_command_revokes_a_certificate_on_all_nodes() {
         "revoked itself",
     );
 
+    // A certificate of the same second would count as older.
+    std::thread::sleep(Duration::from_secs(1));
+
     // Undoing a later revocation leaves the earlier one.
     shop.run("cert client bob --ca ca -o newest");
     let undo = "admin security unrevoke-certificate --older-than newest/bob.pem";
