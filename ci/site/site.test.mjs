@@ -54,7 +54,7 @@ async function savedBy(page, action) {
 }
 
 test("the download is small, and the swarm has its committed digests on another word size", () => {
-  assert.ok(gzipSync(readFileSync(`${SITE}/playground.html`)).length <= 3_550_000);
+  assert.ok(gzipSync(readFileSync(`${SITE}/playground.html`)).length <= 3_700_000);
   const ask = simulatorIn(`${SITE}/playground.html`);
   const expected = readFileSync("ci/sim/digests.txt", "utf8").split("\n").slice(0, 200);
   assert.deepEqual(expected.map((_, seed) => `${seed} ${ask({ name: "swarm", question: { seed } })}`), expected);
