@@ -50,10 +50,11 @@ class Shop:
         (self.folder / "hosts").write_text(f"{ADDRESSES['operator']} carts.example\n")
         host("mount", "--bind", self.folder / "hosts", "/etc/hosts")
         self.fetch("carts/ca/ca.pem", "carts/shop/shop.pem", "carts/shop/shop.key")
+        (self.folder / "public-ca.pem").write_text(operator.run("cat public/ca.pem"))
 
         python = [sys.executable, "-B", str(Path(__file__).resolve().with_name("steady_application.py"))]
         certificate = ["ca_file=ca.pem", "cert_file=shop.pem", "key_file=shop.key"]
-        password = [f"ca_file={operator.root}/root/public/ca.pem", "user=guest", "password=milk"]
+        password = ["ca_file=public-ca.pem", "user=guest", "password=milk"]
         commands = {
             "python-haproxy": [*python, "https://carts.example:8443", "haproxy", *certificate],
             "python-nginx": [*python, "https://carts.example:443", "nginx", *password],
