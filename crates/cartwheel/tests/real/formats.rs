@@ -141,6 +141,13 @@ fn the_data_the_backup_and_the_recording_of_e35d2f2a_open_completely() {
     show_recording("e35d2f2a", 6_532);
 }
 
+#[test]
+fn the_data_the_backup_and_the_recording_of_8bc4a11c_open_completely() {
+    open_data("8bc4a11c", assert_has_all_request_ids);
+    restore_backup("8bc4a11c", assert_has_all_request_ids);
+    show_recording("8bc4a11c", 1_655);
+}
+
 fn assert_has_all_request_ids(node: &Node) {
     assert_has_format_3(node);
     assert_keeps_the_stamp(node);
@@ -220,7 +227,7 @@ fn the_exports_of_all_releases_are_imported_completely() {
     import("a55af26b", 8);
     import("0.1.1", 8);
     assert_remembers_the_retry(&import("803ff86f", 9).nodes[0]);
-    for release in ["682b61df", "1991d120", "be81804c", "e35d2f2a"] {
+    for release in ["682b61df", "1991d120", "be81804c", "e35d2f2a", "8bc4a11c"] {
         let cluster = import(release, 11);
         assert_remembers_the_retry(&cluster.nodes[0]);
         assert_has_retried_and_renewed_counters(&cluster.nodes[0]);
@@ -230,7 +237,7 @@ fn the_exports_of_all_releases_are_imported_completely() {
 #[test]
 fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
     for release in [
-        "1", "2", "a55af26b", "803ff86f", "682b61df", "1991d120", "be81804c", "e35d2f2a",
+        "1", "2", "a55af26b", "803ff86f", "682b61df", "1991d120", "be81804c", "e35d2f2a", "8bc4a11c",
     ] {
         let cluster = Cluster::of_size(1, |_| String::new());
         let node = &cluster.nodes[0];

@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Node, wait_until, wait_until_all_are_connected};
 use crate::data_commands::{run, run_json};
 use crate::http::get;
 
-const RELEASES: [&str; 3] = ["1991d120", "be81804c", "e35d2f2a"];
+const RELEASES: [&str; 4] = ["1991d120", "be81804c", "e35d2f2a", "8bc4a11c"];
 /// The number of keys named `key-1`, `key-2` and so on.
 const NUMBERED_KEYS: usize = 40;
 
@@ -27,6 +27,59 @@ fn a_folder_that_lacks_one_member_of_three_is_verified_exported_and_restored() {
             assert_has_the_common_keys(node);
             assert_eq!(values(node, "owed"), ["owed"], "written while n3 was down");
         });
+    }
+}
+
+#[test]
+fn incremental_backups_are_verified_exported_restored_and_continued() {
+    let release = "8bc4a11c";
+    let [first, second] = &nights(&unpacked_folders(release))[..] else {
+        panic!("the folder has two backups");
+    };
+    assert_is_usable(release, first, 0, |node| {
+        assert_has_nights(node, [&["first"], &["first"], &[]]);
+    });
+    let check = |node: &Node| assert_has_nights(node, [&[], &["second"], &["second"]]);
+    let Cluster { nodes, dir } = &assert_is_usable(release, second, 0, check);
+
+    // The third backup must stand by itself when the old ones are gone.
+    let nightly = dir.path().join("nightly");
+    let created = run(&nodes[0], &["backup", "create", text(&nightly), "--keep", "1"], 0);
+    let [third] = &nights(dir)[..] else {
+        panic!("{created:?}");
+    };
+    assert!(third > second);
+    let other_cluster = Cluster::of_size(1, |_| String::new());
+    run(
+        &other_cluster.nodes[0],
+        &["import", text(&dir.path().join(third))],
+        0,
+    );
+    check(&other_cluster.nodes[0]);
+}
+
+/// Returns the paths of the backups in `nightly`, oldest first.
+fn nights(dir: &TempDir) -> Vec<String> {
+    let mut paths = Vec::new();
+    for entry in std::fs::read_dir(dir.path().join("nightly"))
+        .expect("a folder")
+        .flatten()
+    {
+        if entry.path().is_dir() {
+            paths.push(format!("nightly/{}", entry.file_name().display()));
+        }
+    }
+    paths.sort();
+    paths
+}
+
+fn assert_has_nights(node: &Node, expected: [&[&str]; 3]) {
+    assert_has_the_common_keys(node);
+    for (key, expected) in ["first-night", "every-night", "second-night"]
+        .iter()
+        .zip(expected)
+    {
+        assert_eq!(values(node, key), expected, "{key}");
     }
 }
 
@@ -56,8 +109,9 @@ fn assert_is_refused(release: &str) {
     assert!(!node.data().exists());
 }
 
-/// Verifies a folder, and applies `check` to an import of its export and to each restored member.
-fn assert_is_usable(release: &str, folder: &str, export_status: i32, check: fn(&Node)) {
+/// Verifies a folder, and applies `check` to an import of its export and to each restored member. Returns the
+/// restored cluster.
+fn assert_is_usable(release: &str, folder: &str, export_status: i32, check: fn(&Node)) -> Cluster {
     let dir = unpacked_folders(release);
     let backup = dir.path().join(folder);
     let file = dir.path().join("export.jsonl");
@@ -98,6 +152,10 @@ fn assert_is_usable(release: &str, folder: &str, export_status: i32, check: fn(&
     for node in &nodes {
         check(node);
         assert!(!node.has_quarantined_data());
+    }
+    Cluster {
+        nodes: nodes.into(),
+        dir,
     }
 }
 

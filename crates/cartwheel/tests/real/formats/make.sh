@@ -128,7 +128,8 @@ wait $n1 || true
 tar -C n1 -Sc data | gzip -9 >"$here/data.tar.gz"
 tar -C n1/backups -Sc old | gzip -9 >"$here/backup.tar.gz"
 
-# Writes what `backup create` leaves of three members with N = 3: `complete`, `killed` and `member-down`.
+# Writes what `backup create` leaves of three members with N = 3: `complete`, `killed` and `member-down`. From
+# 0.2.0 on, also `nightly`, whose second backup shares files with its first.
 backup_folders() {
     cd "$(mktemp -d)"
     pids=
@@ -155,6 +156,19 @@ backup_folders() {
     export CARTWHEEL_NODE=http://127.0.0.1:8001
     "$cartwheel" backup create complete
 
+    nightly=
+    if "$cartwheel" backup create --help | grep -q -- --full; then
+        nightly=nightly
+        put -d first "$keys/first-night?w=all"
+        put -d first "$keys/every-night?w=all"
+        "$cartwheel" backup create nightly --keep 3
+        sleep 2
+        curl -sf -X DELETE -H "X-Riak-Vclock: $(context_of first-night)" "$keys/first-night?w=all"
+        put -d second -H "X-Riak-Vclock: $(context_of every-night)" "$keys/every-night?w=all"
+        put -d second "$keys/second-night?w=all"
+        "$cartwheel" backup create nightly --keep 3
+    fi
+
     # At this rate, the command has copied a part of each member when it is killed.
     "$cartwheel" backup create killed --rate-limit 1kB &
     sleep 6
@@ -165,7 +179,7 @@ backup_folders() {
     put -d owed "$keys/owed"
     sleep 3
     "$cartwheel" backup create member-down || [ $? = 1 ]
-    tar -Sc complete killed member-down | gzip -9 >"$here/folders.tar.gz"
+    tar -Sc complete killed member-down $nightly | gzip -9 >"$here/folders.tar.gz"
 }
 if "$cartwheel" backup create --help >/dev/null 2>&1; then backup_folders; fi
 ls -l "$here"
