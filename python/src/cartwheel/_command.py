@@ -1,4 +1,4 @@
-"""Runs the `cartwheel` command that ships with this package."""
+"""Runs the `cartwheel` command, which ships with the package of that name."""
 
 import json
 import math
@@ -15,6 +15,11 @@ from typing import IO, Any
 Scenario = str | os.PathLike[str] | Mapping[str, Any]
 """The name of a built-in scenario, a file, or the contents of such a file as a dictionary."""
 
+GET_SIMULATOR = (
+    "the package `cartwheel-client` has no simulator; to get it, run `pip uninstall cartwheel-client` and then "
+    "`pip install ./python` in a clone of Cartwheel, which needs Rust"
+)
+
 
 def binary() -> str:
     """Returns the path of the command. Set `CARTWHEEL_BINARY` to use a different build."""
@@ -24,7 +29,7 @@ def binary() -> str:
     path = os.pathsep.join([*places, os.environ.get("PATH", "")])
     found = os.environ.get("CARTWHEEL_BINARY") or shutil.which("cartwheel", path=path)
     if not found:
-        raise FileNotFoundError("the command `cartwheel` is missing; install the wheel, or set CARTWHEEL_BINARY")
+        raise FileNotFoundError(f"the command `cartwheel` is missing, and CARTWHEEL_BINARY is not set: {GET_SIMULATOR}")
     return found
 
 

@@ -6,11 +6,12 @@ import sys
 import warnings
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ._app import App, definition_of, has_teardown, misspellings, untested_python
-from ._command import Scenario, scenario_file, seed_range, started
+from ._command import GET_SIMULATOR, Scenario, scenario_file, seed_range, started
 
 if TYPE_CHECKING:
     from ._simulation.session import Session
@@ -104,6 +105,8 @@ def fuzz(
     the campaign.
     """
     __tracebackhide__ = True
+    if not find_spec("time_machine"):
+        raise ModuleNotFoundError(f"`cartwheel.fuzz` needs time-machine: {GET_SIMULATOR}", name="time_machine")
     # Imported here, so that programs that only use the client do not load the simulation.
     from ._simulation.session import Session, patched
     from ._simulation.shared_state import variables
