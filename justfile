@@ -10,11 +10,11 @@ _default:
 quick *since:
     ci/quick.sh {{since}}
 
-# Before a commit: the first tier of tests, all lints and 100 seeds.
+# Before a commit: the first tier of tests, the lints, the Python client and 100 seeds.
 [group("main")]
-ci: (ci-full "--again ci")
+ci: (ci-full "ci")
 
-# Run every gate that has not yet passed on these files. `just ci-full NAME` runs one, and `--list` names them.
+# Run every gate whose files have changed since it passed. `just ci-full NAME` runs one, and `--list` names them.
 [group("main")]
 ci-full *steps:
     @ci/steps.py {{steps}}
@@ -33,7 +33,7 @@ release: (ci-full "release")
 test:
     ci/test.sh
 
-# Check formatting, lints, documentation and licences, in all workspaces.
+# Check formatting, lints and licences, in all workspaces.
 [group("check")]
 check:
     ci/lint/check.sh
@@ -41,9 +41,7 @@ check:
 
 # Check and test everything in Python and JavaScript.
 [group("check")]
-scripts:
-    ci/lint/scripts.sh
-    ci/scripts.sh
+scripts: (ci-full "lints python-client wheel pages")
 
 # Install the tools that the gates need.
 [group("check")]
@@ -68,13 +66,13 @@ fuzz-bytes target="message" seconds="60":
 # Simulate the cart scenario, and the same with last-write-wins.
 [group("simulate")]
 sim seed="42":
-    cargo run --release -- sim run sim-scenarios/shopping-cart.toml --seed {{seed}}
-    cargo run --release -- sim run sim-scenarios/shopping-cart-lww.toml --seed {{seed}}
+    cargo run --release --bin cartwheel-lab -- sim run sim-scenarios/shopping-cart.toml --seed {{seed}}
+    cargo run --release --bin cartwheel-lab -- sim run sim-scenarios/shopping-cart-lww.toml --seed {{seed}}
 
 # Rebuild after a small change, and run seeds of the swarm. Options go to `cartwheel fuzz`.
 [group("simulate")]
 swarm seeds="0..100" *options:
-    cargo run --profile quick -- fuzz --seeds {{seeds}} {{options}}
+    cargo run --profile quick --bin cartwheel-lab -- fuzz --seeds {{seeds}} {{options}}
 
 # Fuzz the scenarios whose runs your change alters. `just aim main` compares with a branch.
 [group("simulate")]
@@ -99,7 +97,7 @@ drawn-drills seeds="0..100" words="" settings="":
 # Plant real bugs of similar systems, and check that the simulator finds them.
 [group("simulate")]
 museum:
-    cargo run --release -- museum
+    cargo run --release --bin cartwheel-lab -- museum
 
 # Run the shipped node under madsim: `just madsim --seeds 0..1000`, `--trace`, `--sabotage NAME` (docs/contribute/testing.md).
 [group("simulate")]
@@ -124,8 +122,8 @@ riak-clients *feature:
 # Write the new digests of 500 swarm seeds, after a change that changes them.
 [group("regenerate")]
 digests *also:
-    cargo build --profile quick
-    ci/sim/digests.py "${CARGO_TARGET_DIR:-target}/quick/cartwheel" --accept digests {{also}}
+    cargo build --profile quick --bin cartwheel-lab
+    ci/sim/digests.py "${CARGO_TARGET_DIR:-target}/quick/cartwheel-lab" --accept digests {{also}}
 
 # Write the digests, and also accept how many of these seeds use each exemption. First find out why more do.
 [group("regenerate")]

@@ -102,10 +102,7 @@ compare_with_etcd() {
 
 compare_with_baseline() {
   local first=$((port + 50))
-  # Before 0.2.0, nodes record whole values by default.
-  local values=$CARTWHEEL_SET_FLIGHT_VALUES
-  if [[ $("$baseline" --version) == *" 0.1."* ]]; then values=whole; fi
-  CARTWHEEL_SET_FLIGHT_VALUES=$values start_cluster "$baseline" "$dir/baseline.out" --data "$dir/baseline" --http-port "$first"
+  start_cluster "$baseline" "$dir/baseline.out" --data "$dir/baseline" --http-port "$first"
   fill_until_merging "$first"
   start_nodes
   compare "$("$baseline" --version)" "$cartwheel" bench --compare "$nodes" "pb://$(addresses $((first - 11)) 10)"

@@ -57,7 +57,7 @@ train() {
   trap stop_all EXIT
   step "1 of 3: build a binary that records its profile"
   # Build scripts are instrumented too, and must not add to the profile.
-  LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="${RUSTFLAGS-} -Cprofile-generate=$work/raw" cargo build --profile dist --locked
+  LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="${RUSTFLAGS-} -Cprofile-generate=$work/raw" cargo build --profile dist --locked --bin cartwheel
   step "2 of 3: train it on the swarm, and on a cluster under load"
   # These seeds differ from those in ci/sim/digests.txt, which are used to measure speed. Multiple threads would
   # contend for the counters.
@@ -92,7 +92,7 @@ case ${1-} in
   "")
     train
     step "3 of 3: build with the profile"
-    RUSTFLAGS="${RUSTFLAGS-} -Cprofile-use=$profile" cargo build --profile dist --locked
+    RUSTFLAGS="${RUSTFLAGS-} -Cprofile-use=$profile" cargo build --profile dist --locked --bin cartwheel
     check "$binary"
     echo "$binary: $("$binary" --version), $(($(wc -c <"$binary") / 1000000)) MB"
     ;;

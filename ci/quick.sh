@@ -4,8 +4,9 @@
 #   ci/quick.sh [COMMIT]      the changes since COMMIT; by default the uncommitted ones, or else the last commit
 set -euo pipefail
 cd "$(dirname "$0")/.."
-source ci/jobs.sh
 export CARGO_INCREMENTAL=1
+
+step() { echo; echo "=== $1 ($(date -u +%H:%M:%S))"; }
 
 cargo nextest --version >/dev/null 2>&1 || { echo "nextest is missing; run: cargo install cargo-nextest --locked"; exit 1; }
 base=${1:-HEAD}

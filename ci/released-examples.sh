@@ -10,8 +10,8 @@ shopt -s inherit_errexit
 cd "$(dirname "$0")/.."
 . ci/nodes.sh
 
-# 0.1.5
-release=e35d2f2a
+# 0.2.0
+release=8bc4a11c
 root=$PWD
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 python=$target/script-tools/bin/python
@@ -65,7 +65,10 @@ clients() {
 }
 
 scenarios() {
-  printf '%s\n' {sim-scenarios/{.,claims,datatypes,lessons,studies,sweeps,workloads},examples/protocol,python/examples}/*.toml |
+  # ci/sim/each-scenario.sh runs those that are still the same.
+  for file in {sim-scenarios/{.,claims,datatypes,lessons,studies,sweeps,workloads},examples/protocol,python/examples}/*.toml; do
+    [[ $file == sim-scenarios/* ]] && cmp -s "$file" "$root/$file" || echo "$file"
+  done |
     xargs -n 1 -P "$(getconf _NPROCESSORS_ONLN)" bash -c \
       'report=$("$CARTWHEEL_BINARY" sim run "$0" 2>&1) || { printf "%s\nFAILED: %s\n" "$report" "$0"; exit 1; }'
 }

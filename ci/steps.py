@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the steps of ci/steps.toml, goes on after a failure, and ends with a table.
 
-A step that has passed on the same files is skipped, so an interrupted run can be resumed.
+A step is skipped if the files that it depends on have not changed since it passed.
 """
 
 import argparse
@@ -13,7 +13,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import tomllib
@@ -23,7 +22,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, NamedTuple, get_args
 
-ROOT = Path(__file__).resolve().parents[1]
+from inputs import ROOT, Files, Snapshot, first_difference, packages
+
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 STATE = TARGET / "steps"
 ASSERTIONS_SHOWN = 5
@@ -31,7 +31,10 @@ LINES_SHOWN = 40
 COLUMNS_SHOWN = 500
 STOP_SECONDS = 20
 
-Lane = Literal["setup", "alone", "nodes", "cpu"]
+Lane = Literal["setup", "alone", "nodes", "networks", "machines", "builds", "simulations"]
+FIRST_LANES = ("setup", "alone")
+# Real nodes have timeouts, so these only get the time that the others leave.
+PATIENT_LANES = ("builds", "simulations")
 
 
 @dataclass
@@ -42,11 +45,14 @@ class Step:
     lane: Lane
     groups: list[str] = field(default_factory=list)
     needs: list[str] = field(default_factory=list)
+    paths: list[str] = field(default_factory=list)
+    crates: list[str] = field(default_factory=list)
 
 
 class Result(NamedTuple):
     text: str
     seconds: float = 0
+    cpu_seconds: float = 0
     has_passed: bool = False
 
 
@@ -58,26 +64,24 @@ def load_steps() -> list[Step]:
             sys.exit(f"ci/steps.toml: the lane of {step.name} must be one of {', '.join(get_args(Lane))}")
         if unknown := set(step.needs) - setups:
             sys.exit(f"ci/steps.toml: {step.name} needs {min(unknown)}, which is not an earlier `setup` step")
+        if unknown := {path for path in step.paths if not (ROOT / path).exists() or path != str(Path(path))}:
+            sys.exit(f"ci/steps.toml: {step.name} depends on {min(unknown)}, which is not the name of a file or folder")
+        if unknown := {name for name in step.crates if name not in packages()}:
+            sys.exit(f"ci/steps.toml: {step.name} depends on {min(unknown)}, which is not a crate of the workspace")
         if step.lane == "setup":
             setups.add(step.name)
     return steps
 
 
-def tree() -> str:
-    """Returns a hash of all files that git does not ignore, whether they are committed or not."""
-    with tempfile.TemporaryDirectory() as folder:
-        script = "git read-tree HEAD && git add --all && git write-tree"
-        environment = os.environ | {"GIT_INDEX_FILE": f"{folder}/index"}
-        return subprocess.check_output(script, shell=True, cwd=ROOT, env=environment, text=True).strip()
-
-
-def environment() -> dict[str, str]:
-    """Returns the steps' environment, without the variables that would make one check less or another binary."""
+def environment(step: Step) -> dict[str, str]:
+    """Returns a step's environment, without the variables that would make one check less or another binary."""
     ignored = ("CARTWHEEL", "UPDATE_SCRIPTS", "FAULTS", "SEEDS", "OLD_BINARY")
-    return {name: value for name, value in os.environ.items() if not name.startswith(ignored)} | {
+    variables = {name: value for name, value in os.environ.items() if not name.startswith(ignored)}
+    if "build" in step.needs:
+        variables["CARTWHEEL_BINARY"] = str(STATE / "cartwheel")
+    return variables | {
         "CARGO_INCREMENTAL": "0",
         "CARGO_TERM_COLOR": "never",
-        "CARTWHEEL_BINARY": str(STATE / "cartwheel"),
         "PATH": f"{os.environ['PATH']}:{TARGET}/script-tools/servers/usr/bin",
         "PYTHONDONTWRITEBYTECODE": "1",
         "TEST_TIME_LIMIT": "2h",
@@ -85,26 +89,48 @@ def environment() -> dict[str, str]:
 
 
 class Run:
-    def __init__(self, shows_output: bool) -> None:
+    def __init__(self, steps: list[Step], shows_output: bool) -> None:
+        self.steps = {step.name: step for step in steps}
         self.shows_output = shows_output
-        self.tree = tree()
+        self.snapshot = Snapshot()
+        self.compiler = subprocess.check_output(["rustc", "--version"], text=True)
         self.results: dict[str, Result] = {}
         self.is_interrupted = threading.Event()
-        self.changed_files: list[str] = []
+
+    def files(self, step: Step, snapshot: Snapshot) -> Files:
+        """Returns the files that a step depends on, with those of the steps that it needs."""
+        scripts = [path.rstrip("/") for path in re.findall(r"[\w.-]+/[\w./-]+", step.run)]
+        files = snapshot.select(step.paths + scripts, step.crates)
+        for name in step.needs:
+            files |= self.files(self.steps[name], snapshot)
+        return files
+
+    def inputs(self, step: Step) -> Files:
+        """Returns all that decides a step's result."""
+        commands = "\n".join(self.steps[name].run for name in (step.name, *step.needs))
+        return self.files(step, self.snapshot) | {"its command": commands, "rustc": self.compiler}
+
+    def changed_file(self, step: Step) -> str | None:
+        """Returns a file of the step that has changed since this run began."""
+        return first_difference(self.files(step, self.snapshot), self.files(step, Snapshot()))
 
     def recall(self, step: Step) -> None:
-        with suppress(FileNotFoundError, json.JSONDecodeError):
+        with suppress(FileNotFoundError, json.JSONDecodeError, KeyError):
             stamp = json.loads((STATE / f"{step.name}.passed").read_text())
-            if stamp["tree"] == self.tree:
-                self.results[step.name] = Result("passed earlier", stamp["seconds"], has_passed=True)
+            if changed := first_difference(stamp["inputs"], self.inputs(step)):
+                say(f"{step.name} is due, because {changed} has changed")
+            else:
+                self.results[step.name] = Result("passed earlier", stamp["seconds"], stamp["cpu"], has_passed=True)
 
     def run_in_order(self, steps: list[Step]) -> None:
         for step in steps:
             missing = [name for name in step.needs if not self.results[name].has_passed]
-            if self.is_interrupted.is_set() or self.changed_files:
+            if self.is_interrupted.is_set():
                 self.results[step.name] = Result("not run")
             elif missing:
                 self.results[step.name] = Result(f"not run: needs {missing[0]}")
+            elif changed := self.changed_file(step):
+                self.results[step.name] = Result(f"not run: {changed} has changed since the run began")
             else:
                 self.results[step.name] = self.run_step(step)
 
@@ -115,31 +141,29 @@ class Run:
         say(f"{step.name} begins; its output is in {os.path.relpath(log)}")
 
         began = time.monotonic()
-        problem = self.execute(step, log)
+        problem, cpu_seconds = self.execute(step, log)
         seconds = time.monotonic() - began
-        difference = ["git", "diff", "--name-only", self.tree, tree()]
-        self.changed_files += subprocess.check_output(difference, cwd=ROOT, text=True).splitlines()
-        if problem is None and self.changed_files:
-            problem = f"passed, but {self.changed_files[0]} has changed since the run began"
+        if problem is None and (changed := self.changed_file(step)):
+            problem = f"passed, but {changed} has changed since the run began"
         elif problem is None:
-            stamp.write_text(json.dumps({"tree": self.tree, "seconds": seconds}))
+            stamp.write_text(json.dumps({"inputs": self.inputs(step), "seconds": seconds, "cpu": cpu_seconds}))
         elif not self.shows_output and not self.is_interrupted.is_set():
             say("\n    ".join([f"{step.name} says:", *excerpt(log.read_text(errors="replace"))]))
 
-        result = Result(problem or "passed", seconds, has_passed=problem is None)
-        say(f"{step.name} {result.text} ({duration(seconds)})")
+        result = Result(problem or "passed", seconds, cpu_seconds, has_passed=problem is None)
+        say(f"{step.name} {result.text} ({duration(seconds)}, {cpu_seconds:.0f} s of CPU)")
         return result
 
-    def execute(self, step: Step, log: Path) -> str | None:
-        """Runs the step's commands, and returns what went wrong."""
-        # Real nodes have timeouts, so the other lane only gets the time that they leave.
-        command = ["nice", "-n", "19" if step.lane == "cpu" else "0", "bash", "-euo", "pipefail", "-c", step.run]
+    def execute(self, step: Step, log: Path) -> tuple[str | None, float]:
+        """Runs the step's commands. Returns what went wrong, and the CPU time of the processes that were waited for."""
+        niceness = "19" if step.lane in PATIENT_LANES else "0"
+        command = ["nice", "-n", niceness, "bash", "-euo", "pipefail", "-c", step.run]
         deadline = time.monotonic() + 60 * step.minutes
         with log.open("w") as output, log.open(errors="replace") as new_output:
             process = subprocess.Popen(
                 command,
                 cwd=ROOT,
-                env=environment(),
+                env=environment(step),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
@@ -147,15 +171,16 @@ class Run:
             )
             try:
                 while not self.is_interrupted.wait(0.2):
-                    status = process.poll()
+                    has_ended, wait_status, usage = os.wait4(process.pid, os.WNOHANG)
                     if self.shows_output:
                         shutil.copyfileobj(new_output, sys.stdout)
                         sys.stdout.flush()
-                    if status is not None:
-                        return f"FAILED with status {status}" if status else None
+                    if has_ended:
+                        status = process.returncode = os.waitstatus_to_exitcode(wait_status)
+                        return f"FAILED with status {status}" if status else None, usage.ru_utime + usage.ru_stime
                     if time.monotonic() > deadline:
-                        return f"FAILED: over its limit of {step.minutes} min"
-                return "interrupted"
+                        return f"FAILED: over its limit of {step.minutes} min", 0
+                return "interrupted", 0
             finally:
                 stop_group(process)
 
@@ -181,7 +206,7 @@ def excerpt(output: str) -> list[str]:
 
 
 def say(text: str) -> None:
-    # A single write keeps the lines of the two lanes apart.
+    # A single write keeps the lines of the lanes apart.
     print(f"{time.strftime('%H:%M:%S')} {text}\n", end="", flush=True)
 
 
@@ -191,7 +216,7 @@ def duration(seconds: float) -> str:
 
 def run_all(steps: list[Step], chosen: list[Step], again: bool) -> int:
     began = time.monotonic()
-    run = Run(shows_output=len(chosen) == 1)
+    run = Run(steps, shows_output=len(chosen) == 1)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, lambda *_: run.is_interrupted.set())
@@ -199,19 +224,25 @@ def run_all(steps: list[Step], chosen: list[Step], again: bool) -> int:
     for step in chosen:
         if not again and step.lane != "setup":
             run.recall(step)
-    due = {name for step in chosen if step.name not in run.results for name in (step.name, *step.needs)}
+    due = {step.name for step in chosen if step.name not in run.results}
+    for step in reversed(steps):
+        if step.name in due:
+            due.update(step.needs)
     pending = [step for step in steps if step.name in due]
 
-    run.run_in_order([step for step in pending if step.lane in ("setup", "alone")])
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(run.run_in_order, [[step for step in pending if step.lane == lane] for lane in ("nodes", "cpu")]))
+    run.run_in_order([step for step in pending if step.lane in FIRST_LANES])
+    lanes = [[step for step in pending if step.lane == lane] for lane in get_args(Lane) if lane not in FIRST_LANES]
+    with ThreadPoolExecutor(len(lanes)) as pool:
+        list(pool.map(run.run_in_order, lanes))
 
-    print(f"\n{'step':20} {'min:s':>6}  result")
+    print(f"\n{'step':20} {'min:s':>6} {'CPU s':>6}  result")
     for step in steps:
         if result := run.results.get(step.name):
-            print(f"{step.name:20} {duration(result.seconds):>6}  {result.text}")
+            print(f"{step.name:20} {duration(result.seconds):>6} {result.cpu_seconds:6.0f}  {result.text}")
     passed = sum(result.has_passed for result in run.results.values())
-    print(f"\n{passed} of {len(run.results)} steps have passed; this run took {duration(time.monotonic() - began)}")
+    cpu_seconds = sum(result.cpu_seconds for result in run.results.values())
+    print(f"\n{passed} of {len(run.results)} steps have passed, and all have taken {cpu_seconds:.0f} s of CPU time")
+    print(f"This run took {duration(time.monotonic() - began)}.")
     if passed == len(run.results):
         return 0
     print("The same command runs the others, and `just ci-full NAME` only one.")

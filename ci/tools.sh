@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks that the tools for the lints and the second-tier tests are installed, and lists any that are missing.
+# Checks that the tools for the gates of a commit are installed, and lists any that are missing.
 #
 #   ci/tools.sh [install]      `install` first installs what is missing: Debian packages system-wide, and the rest under target/ and ci/
 #   ci/tools.sh install all    also installs what only `just ci-full` needs
@@ -27,17 +27,18 @@ run() {
 
 # The oldest and newest supported Python versions, excluding the system's.
 other_pythons() {
+  [ "$scope" = all ] || return 0
   sed -n 's/^\(OLDEST\|NEWEST\)_PYTHON = (\(.*\), \(.*\))$/\2.\3/p' python/src/cartwheel/_app.py |
     grep -vx "$("$tools/bin/python" -c 'import sys; print("%d.%d" % sys.version_info[:2])')"
 }
 
 missing_packages() {
+  has python3 || echo python3-venv
+  [ "$scope" = all ] || return 0
   has strace || echo strace
   has ip || echo iproute2
   [ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || echo faketime
   has chromium || has google-chrome || echo chromium fonts-dejavu-core
-  has python3 || echo python3-venv
-  [ "$scope" = all ] || return 0
   for tool in curl jq valgrind mmdebstrap lintian; do has $tool || echo $tool; done
   has dpkg-shlibdeps || echo dpkg-dev
   [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || echo debian-archive-keyring

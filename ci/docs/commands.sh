@@ -7,7 +7,7 @@
 #
 #   ci/docs/commands.sh [PAGE...]
 #
-# `cargo test` must have built the examples.
+# `cargo test` must have built the examples and cartwheel-lab.
 set -euo pipefail
 shopt -s globstar
 cd "$(dirname "$0")/../.."
@@ -75,6 +75,7 @@ cartwheel() {
 
 cargo() {
   case "$*" in
+    "lab "*) "$target/debug/cartwheel-lab" "${@:2}" ;;
     "run -- "*) cartwheel "${@:3}" ;;
     "run --release -- "*) cartwheel "${@:4}" ;;
     "run -p cartwheel-client --example shopping-cart"*)

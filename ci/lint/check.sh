@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks formatting, lints, documentation and licences. `ci/lint/workspaces.sh` covers the separate
-# workspaces.
+# Checks formatting, lints and licences. `ci/lint/workspaces.sh` covers the separate workspaces, and
+# `ci/site/build.sh` the API docs.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -11,7 +11,13 @@ if git grep -nE 'let \([^()]*,[^()]*\) = \([^()]*,[^()]*\);' -- '*.rs'; then
   echo "bind one name with each \`let\` (above)"
   exit 1
 fi
-RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
+for manifest in $(git grep -l '^doctest = false' -- 'crates/*/Cargo.toml'); do
+  # Every other fence opens a block.
+  if git grep -nE '^ *//[/!] ```' "$(dirname "$manifest")/src" | sed -n '1~2p' | grep -vE '(text|toml|json|sh)$'; then
+    echo "$manifest has \`doctest = false\`, so the example above would not be tested"
+    exit 1
+  fi
+done
 
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet

@@ -40,19 +40,21 @@ allow cartwheel-riak "cartwheel-core cartwheel-wire"
 allow cartwheel-http ""
 allow cartwheel-plot ""
 allow cartwheel-tables ""
+allow cartwheel-parquet "cartwheel-tables"
 allow cartwheel-load "cartwheel-plot cartwheel-riak"
 allow cartwheel-sim "cartwheel-core cartwheel-check cartwheel-experiment cartwheel-spec cartwheel-journal cartwheel-link cartwheel-toml cartwheel-wire"
 allow cartwheel-scenarios "cartwheel-sim"
 allow cartwheel-explorer "cartwheel-core cartwheel-scenarios cartwheel-sim"
 allow cartwheel-app "cartwheel-client cartwheel-core cartwheel-riak cartwheel-scenarios cartwheel-sim"
 allow cartwheel-paper "cartwheel-core cartwheel-plot cartwheel-sim"
+allow cartwheel-cli "cartwheel-plot cartwheel-sim"
 allow cartwheel-node "cartwheel-core cartwheel-wire cartwheel-link cartwheel-store cartwheel-flight cartwheel-riak cartwheel-toml cartwheel-dial"
-allow cartwheel-bulk "cartwheel-core cartwheel-node cartwheel-riak cartwheel-store cartwheel-tables cartwheel-wire"
+allow cartwheel-bulk "cartwheel-core cartwheel-node cartwheel-parquet cartwheel-riak cartwheel-store cartwheel-tables cartwheel-wire"
 allow cartwheel-real "cartwheel-core cartwheel-check cartwheel-wire cartwheel-http cartwheel-sim cartwheel-node cartwheel-riak"
 # The feature `testing` also depends on the node, but it is off here.
 allow cartwheel-client "cartwheel-core cartwheel-riak cartwheel-dial"
-if cargo tree --locked -p cartwheel-sim --edges normal --prefix none | grep -q '^tokio '; then
-  echo "crates/sim must not see tokio"
+if cargo tree --locked -p cartwheel-lab --edges normal --prefix none | grep -E '^(tokio|parquet|cartwheel-(node|store|riak)) '; then
+  echo "the simulator's commands must build without these (above)"
   exit 1
 fi
 

@@ -10,7 +10,7 @@ PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH:$tools/conda/bin
 
 ruff check --no-cache
 ruff format --no-cache --check
-mypy --strict --cache-dir "$tools/mypy" python/src bench/{applications,causes}.py examples/fuzz/shop.py ci/steps.py ci/sim/{aim,digests,forks,reach}.py ci/{docs,lint,real}
+mypy --strict --cache-dir "$tools/mypy" python/src bench/{applications,causes}.py examples/fuzz/shop.py ci/{inputs,steps}.py ci/sim/{aim,digests,forks,reach}.py ci/{docs,lint,real}
 # This folder has a link to ci/real/launcher.py, which mypy would take for a second module of that name.
 MYPYPATH=python/src mypy --strict --cache-dir "$tools/mypy" bench/costs
 eslint --config ci/lint/eslint.config.mjs examples/fetch examples/fuzz examples/node/fuzz.mjs ci/lint ci/pages ci/sim/packages ci/site crates/**/src/**/*.js

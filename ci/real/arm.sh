@@ -11,7 +11,7 @@ port=${PORT:-27100}
 
 use_target $target "$build/rust"
 CARGO_INCREMENTAL=0 CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
-  cargo build --profile quick --locked "${cross[@]}" --target-dir "$build"
+  cargo build --profile quick --locked --bin cartwheel "${cross[@]}" --target-dir "$build"
 cartwheel=(qemu-aarch64 -L /usr/aarch64-linux-gnu "$build/$target/quick/cartwheel")
 
 "${cartwheel[@]}" sim run lesson-hints

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Restarts four nodes in turn and retires one, behind the files of `cartwheel init` for HAProxy and nginx. No request
 may fail. The names are in /etc/hosts. Then balancer_failures.py takes the nodes' place.
-
-Usage: balancers.py BINARY
 """
 
 import json
 import subprocess
-import sys
 import time
 from pathlib import Path
 
-from machines import Machine, boot
+from machines import Machine
 from walkthrough import follow_init
 
 NODES = ["n1", "n2", "n3", "n4"]
@@ -74,45 +70,40 @@ def check_failures(operator: Machine) -> None:
     print(operator.run("python3 /opt/failures.py"), end="", flush=True)
 
 
-def main(binary: str) -> int:
-    with boot(binary) as machines:
-        operator = machines["operator"]
-        install(operator, NODES)
-        # Before this, the first nodes rightly warn that the others are not running.
-        journal = f"journalctl -u cartwheel --since @{int(time.time()) + 1}"
-        operator.write("/opt/load.py", Path(__file__).with_name("balancer_load.py").read_text())
-        load = subprocess.Popen(
-            operator.command("python3 /opt/load.py"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-        )
+def check_balancers(machines: dict[str, Machine]) -> None:
+    operator = machines["operator"]
+    install(operator, NODES)
+    # Before this, the first nodes rightly warn that the others are not running.
+    journal = f"journalctl -u cartwheel --since @{int(time.time()) + 1}"
+    operator.write("/opt/load.py", Path(__file__).with_name("balancer_load.py").read_text())
+    load = subprocess.Popen(
+        operator.command("python3 /opt/load.py"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    )
 
-        for node in NODES:
-            print(time.strftime("%H:%M:%S"), f"restarting {node}", flush=True)
-            operator.run(f"{LOGIN}; cartwheel cluster ok-to-stop {node} --wait")
-            machines[node].run("systemctl restart cartwheel")
-            machines[node].wait_for("curl -sf 127.0.0.1:8098/health/checks")
+    for node in NODES:
+        print(time.strftime("%H:%M:%S"), f"restarting {node}", flush=True)
+        operator.run(f"{LOGIN}; cartwheel cluster ok-to-stop {node} --wait")
+        machines[node].run("systemctl restart cartwheel")
+        machines[node].wait_for("curl -sf 127.0.0.1:8098/health/checks")
 
-        print(time.strftime("%H:%M:%S"), "n4 leaves", flush=True)
-        operator.run(f"{LOGIN}; cartwheel cluster leave n4; cartwheel cluster commit")
-        operator.wait_for(f"{LOGIN}; cartwheel cluster status | grep '^n4  *left'")
-        # The balancers still list it.
-        time.sleep(10)
+    print(time.strftime("%H:%M:%S"), "n4 leaves", flush=True)
+    operator.run(f"{LOGIN}; cartwheel cluster leave n4; cartwheel cluster commit")
+    operator.wait_for(f"{LOGIN}; cartwheel cluster status | grep '^n4  *left'")
+    # The balancers still list it.
+    time.sleep(10)
 
-        summary = json.loads(load.communicate(timeout=120)[0])
-        print(*summary["failures"][:30], sep="\n")
-        print(f"{len(summary['failures'])} failures in these requests: {summary['requests']}", flush=True)
-        assert min(summary["requests"].values()) >= REQUESTS_MIN
+    summary = json.loads(load.communicate(timeout=120)[0])
+    print(*summary["failures"][:30], sep="\n")
+    print(f"{len(summary['failures'])} failures in these requests: {summary['requests']}", flush=True)
+    assert not summary["failures"]
+    assert min(summary["requests"].values()) >= REQUESTS_MIN
 
-        # A login with a certificate passes through HAProxy.
-        operator.run(f"{LOGIN}; cartwheel cluster status --node https://carts.example:8443")
-        for node in NODES[:3]:
-            noise = machines[node].call(f"{journal} | grep 'turned away\\|not accepted\\|refused'")[1]
-            assert not noise, f"the probes or the clean stops are in the log of {node}:\n{noise}"
+    # A login with a certificate passes through HAProxy.
+    operator.run(f"{LOGIN}; cartwheel cluster status --node https://carts.example:8443")
+    for node in NODES[:3]:
+        noise = machines[node].call(f"{journal} | grep 'turned away\\|not accepted\\|refused'")[1]
+        assert not noise, f"the probes or the clean stops are in the log of {node}:\n{noise}"
 
-        check_removal(operator)
-        check_start_without_a_name(operator)
-        check_failures(operator)
-    return 1 if summary["failures"] else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    check_removal(operator)
+    check_start_without_a_name(operator)
+    check_failures(operator)

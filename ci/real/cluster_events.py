@@ -1,8 +1,5 @@
-#!/usr/bin/env python3
 """Runs applications with default settings behind the balancers, under real systemd, while the operator follows the
 commands of `cartwheel init`: a power cut, new addresses, a renewal, a new CA and a new node. No call may fail.
-
-Usage: cluster_events.py BINARY RUST_APPLICATION, with a Python that has the client's dependencies.
 """
 
 import os
@@ -17,7 +14,7 @@ import name_server
 from balancers import LOGIN, install
 from installation import fire_backup_timer, wait_for_targets
 from launcher import wait_until
-from machines import ADDRESSES, ROOT, Machine, boot, host
+from machines import ADDRESSES, ROOT, Machine, host
 from walkthrough import follow_init
 
 NODES = ["n1", "n2", "n3"]
@@ -164,32 +161,27 @@ def restart_nodes(machines: dict[str, Machine], shop: Shop) -> None:
     shop.check("a rolling restart")
 
 
-def main(binary: str, rust: str) -> None:
-    with boot(binary) as machines:
-        operator = machines["operator"]
-        addresses = use_dns(machines)
-        install(operator, NODES)
-        add_users(operator)
-        shop = Shop(operator, Path(rust).resolve())
-        shop.check("the start")
+def check_applications(machines: dict[str, Machine], rust: str) -> None:
+    operator = machines["operator"]
+    addresses = use_dns(machines)
+    install(operator, NODES)
+    add_users(operator)
+    shop = Shop(operator, Path(rust).resolve())
+    shop.check("the start")
 
-        cut_power(machines, shop)
-        move(machines, addresses, shop)
+    cut_power(machines, shop)
+    move(machines, addresses, shop)
 
-        follow_init(operator, "carts --renew")
-        shop.fetch("carts/shop/shop.key", "carts/shop/shop.pem")
-        shop.check("a renewal")
-        change_ca(machines, shop)
-        restart_nodes(machines, shop)
+    follow_init(operator, "carts --renew")
+    shop.fetch("carts/shop/shop.key", "carts/shop/shop.pem")
+    shop.check("a renewal")
+    change_ca(machines, shop)
+    restart_nodes(machines, shop)
 
-        follow_init(operator, "carts --join n4.example", before=LOGIN)
-        shop.check("a new node")
-        shop.close()
+    follow_init(operator, "carts --join n4.example", before=LOGIN)
+    shop.check("a new node")
+    shop.close()
 
-        operator.run("grep n4.example /etc/haproxy/haproxy.cfg; grep 192.0.2.4: /etc/nginx/conf.d/cartwheel.conf")
-        wait_for_targets(operator, "n1 n2 n3 n4")
-        fire_backup_timer(operator, expected_backups=1)
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+    operator.run("grep n4.example /etc/haproxy/haproxy.cfg; grep 192.0.2.4: /etc/nginx/conf.d/cartwheel.conf")
+    wait_for_targets(operator, "n1 n2 n3 n4")
+    fire_backup_timer(operator, expected_backups=1)

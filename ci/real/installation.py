@@ -1,20 +1,15 @@
-#!/usr/bin/env python3
-"""Installs the package as "Three machines" says, under real systemd, and then operates that cluster by the manual.
-
-Usage: installation.py BINARY
-"""
+"""Installs the package as "Three machines" says, under real systemd, and then operates that cluster by the manual."""
 
 import re
 import subprocess
-import sys
 
-from machines import ROOT, Machine, boot
+from machines import ROOT, Machine
 from walkthrough import count_commands, follow
 
 COMMANDS_MAX = 12
 EXPOSURE_MAX = 2.5
 LOGIN = ". carts/login.sh"
-LAST_RELEASE = "be81804c"
+LAST_RELEASE = "8bc4a11c"
 
 
 def wait_until_healthy(operator: Machine) -> None:
@@ -112,70 +107,47 @@ def check_start_on_a_full_disk(node: Machine) -> None:
 def check_released_unit(node: Machine) -> None:
     unit = subprocess.check_output(["git", "show", f"{LAST_RELEASE}:deploy/systemd/cartwheel.service"], cwd=ROOT)
     node.write("/etc/systemd/system/cartwheel.service", unit.decode())
-    node.run("ln -s /usr/bin/cartwheel /usr/local/bin; systemctl daemon-reload; systemctl restart cartwheel")
-    node.wait_for("curl -sf 127.0.0.1:8098/ready")
-    assert property_of(node, "Type") == "simple"
-
-    node.run("rm /usr/local/bin/cartwheel /etc/systemd/system/cartwheel.service")
     node.run("systemctl daemon-reload; systemctl restart cartwheel")
+    node.wait_for("curl -sf 127.0.0.1:8098/ready")
+    assert property_of(node, "FragmentPath") == "/etc/systemd/system/cartwheel.service"
+
+    node.run("rm /etc/systemd/system/cartwheel.service; systemctl daemon-reload; systemctl restart cartwheel")
     print("the unit of the last release works", flush=True)
 
 
-def check_package(node: Machine) -> None:
-    node.run("""
-        man -w cartwheel-init
-        cd /usr/share
-        ls bash-completion/completions/cartwheel doc/cartwheel/{docs/operate/incidents.md,deploy/balancers/nginx.conf}
-    """)
+def follow_manual(machines: dict[str, Machine]) -> None:
+    operator = machines["operator"]
+    commands = count_commands("three-machines.md")
+    assert commands <= COMMANDS_MAX, f"the page has {commands} commands"
+    follow(operator, "three-machines.md")
+    print(f"the page has {commands} commands", flush=True)
+    wait_for_targets(operator, "n1 n2 n3")
+    check_hardening(machines["n1"])
 
-    pid = property_of(node, "MainPID")
-    node.run("dpkg -i /tmp/cartwheel.deb")
-    assert property_of(node, "MainPID") == pid, "an upgrade has restarted the node"
+    follow(operator, "users.md", "Add an application's user", before=LOGIN)
+    fire_backup_timer(operator, expected_backups=1)
+    operator.run(f"{LOGIN}; cartwheel put carts alice spoiled")
+    newest = "ln -s /var/lib/cartwheel-backup/* /var/lib/cartwheel-backup/NAME"
+    follow(operator, "backup.md", "Restore a whole cluster", before=newest)
+    wait_until_healthy(operator)
+    follow(operator, "upgrades.md", "Steps", before=LOGIN)
 
-    node.run("dpkg --purge cartwheel; ls /var/lib/cartwheel/data/identity /etc/cartwheel/node.key")
-    assert node.call("pgrep -x cartwheel")[0] != 0
-    print("an upgrade restarts nothing, and a purge keeps the data", flush=True)
+    machines["n2"].cut_power()
+    follow(operator, "cluster.md", "Replace a dead machine", before=LOGIN)
+    wait_until_healthy(operator)
+    wait_for_targets(operator, "n1 n3 n4")
 
+    follow(operator, "security.md", "Renew certificates", before=LOGIN)
+    for name in ("n1", "n3", "n4"):
+        machines[name].wait_for("journalctl -u cartwheel | grep 'new content is used.*certificates for clients'")
+    operator.run("cmp carts/backup/backup.pem /etc/cartwheel/backup.pem")
+    fire_backup_timer(operator, expected_backups=2)
+    check_failed_backup(operator)
 
-def main(binary: str) -> None:
-    with boot(binary) as machines:
-        operator = machines["operator"]
-        commands = count_commands("three-machines.md")
-        assert commands <= COMMANDS_MAX, f"the page has {commands} commands"
-        follow(operator, "three-machines.md")
-        print(f"the page has {commands} commands", flush=True)
-        wait_for_targets(operator, "n1 n2 n3")
-        check_hardening(machines["n1"])
-
-        follow(operator, "users.md", "Add an application's user", before=LOGIN)
-        fire_backup_timer(operator, expected_backups=1)
-        operator.run(f"{LOGIN}; cartwheel put carts alice spoiled")
-        newest = "ln -s /var/lib/cartwheel-backup/* /var/lib/cartwheel-backup/NAME"
-        follow(operator, "backup.md", "Restore a whole cluster", before=newest)
-        wait_until_healthy(operator)
-        follow(operator, "upgrades.md", "Steps", before=LOGIN)
-
-        machines["n2"].cut_power()
-        follow(operator, "cluster.md", "Replace a dead machine", before=LOGIN)
-        wait_until_healthy(operator)
-        wait_for_targets(operator, "n1 n3 n4")
-
-        follow(operator, "security.md", "Renew certificates", before=LOGIN)
-        for name in ("n1", "n3", "n4"):
-            machines[name].wait_for("journalctl -u cartwheel | grep 'new content is used.*certificates for clients'")
-        operator.run("cmp carts/backup/backup.pem /etc/cartwheel/backup.pem")
-        fire_backup_timer(operator, expected_backups=2)
-        check_failed_backup(operator)
-
-        check_reload(machines["n4"])
-        check_watchdog(machines["n4"])
-        check_start_on_a_full_disk(machines["n4"])
-        check_released_unit(machines["n4"])
-        wait_until_healthy(operator)
-        wait_for_targets(operator, "n1 n3 n4")
-        assert operator.run(f"{LOGIN}; cartwheel get carts alice").strip() == "milk"
-        check_package(machines["n4"])
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+    check_reload(machines["n4"])
+    check_watchdog(machines["n4"])
+    check_start_on_a_full_disk(machines["n4"])
+    check_released_unit(machines["n4"])
+    wait_until_healthy(operator)
+    wait_for_targets(operator, "n1 n3 n4")
+    assert operator.run(f"{LOGIN}; cartwheel get carts alice").strip() == "milk"

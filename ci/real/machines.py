@@ -28,6 +28,8 @@ SWITCH = "192.0.2.53"
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin", "HOME": "/root", "LANG": "C.UTF-8"}
 # Only the process that has made the namespaces sets this.
 INSIDE = "CARTWHEEL_MACHINES"
+# The folders that the manual's procedures change, other than through the package.
+CHANGED_FOLDERS = "etc root opt srv usr/local var/lib"
 
 
 def host(*words: object) -> str:
@@ -93,6 +95,25 @@ class Machine:
         self.nspawn.wait()
         self.pid = 0
 
+    def save(self) -> None:
+        self.run(f"mkdir /saved; cd /; cp -a --parents {CHANGED_FOLDERS} /saved")
+
+    def reset(self) -> None:
+        """Returns to the saved files and the first address, without any of our services or their logs."""
+        self.move(ADDRESSES[self.name])
+        if not self.pid:
+            self.power_on()
+            self.wait_until_booted()
+        self.run(f"""
+            systemctl stop 'cartwheel*' haproxy nginx prometheus
+            dpkg --purge cartwheel
+            rm -f /tmp/cartwheel*
+            for folder in {CHANGED_FOLDERS}; do rsync -a --checksum --delete /saved/$folder/ /$folder/; done
+            systemctl daemon-reload
+            systemctl reset-failed
+            journalctl --rotate --vacuum-files=1
+        """)
+
     def command(self, script: str) -> list[str]:
         """Returns the words that run `script` as root, in its home folder."""
         variables = [f"{name}={value}" for name, value in ENVIRONMENT.items()]
@@ -157,9 +178,8 @@ def run_again_in_namespaces(binary: str) -> int:
         return inner.wait()
 
 
-@contextmanager
-def boot(binary: str) -> Iterator[dict[str, Machine]]:
-    """Yields the running machines by name. Afterwards, fails if a node has panicked."""
+def boot(binary: str) -> dict[str, Machine]:
+    """Returns the running machines by name. They end with this process."""
     if INSIDE not in os.environ:
         sys.exit(run_again_in_namespaces(binary))
 
@@ -185,9 +205,15 @@ def boot(binary: str) -> Iterator[dict[str, Machine]]:
         machine.power_on()
     for machine in machines.values():
         machine.wait_until_booted()
+        machine.save()
+    return machines
 
+
+@contextmanager
+def watching_logs(machines: dict[str, Machine]) -> Iterator[None]:
+    """Prints the ends of the logs if the block fails. Otherwise, fails if a node has panicked."""
     try:
-        yield machines
+        yield
     except BaseException:
         for machine in filter(lambda machine: machine.pid, machines.values()):
             print(f"--- {machine.name}\n{machine.call('journalctl -u cartwheel* -n 25 --no-pager')[1]}", flush=True)
@@ -200,6 +226,6 @@ def boot(binary: str) -> Iterator[dict[str, Machine]]:
 
 
 if __name__ == "__main__":
-    with boot(sys.argv[1]) as running:
-        print("This is the operator's machine. All machines end with this shell.", flush=True)
-        subprocess.call(running["operator"].command("exec bash"))
+    operator = boot(sys.argv[1])["operator"]
+    print("This is the operator's machine. All machines end with this shell.", flush=True)
+    subprocess.call(operator.command("exec bash"))

@@ -1,14 +1,10 @@
-#!/usr/bin/env python3
-"""Checks the Debian package with lintian, and what docs/operate/install.md says about it under real systemd.
-
-Usage: package.py BINARY
-"""
+"""Checks the Debian package with lintian, and what docs/operate/install.md says about it under real systemd."""
 
 import re
 import subprocess
-import sys
 
-from machines import ROOT, Machine, boot, host
+from installation import property_of
+from machines import ROOT, Machine, host
 from walkthrough import follow
 
 INSTALL = "apt-get install -y --reinstall ./cartwheel_*.deb"
@@ -33,10 +29,6 @@ SELF_SIGN = (
     " -keyout /etc/cartwheel/node.key -out /etc/cartwheel/node.pem -days 365"
 )
 NOT_A_CA = "-addext basicConstraints=critical,CA:FALSE"
-
-
-def property_of(node: Machine, name: str) -> str:
-    return node.run(f"systemctl show --value -p {name} cartwheel").strip()
 
 
 def assert_refused(node: Machine, command: str, *words: str) -> None:
@@ -72,7 +64,7 @@ def check_installation(node: Machine) -> None:
         man -w cartwheel-init
         cd /usr/share
         ls bash-completion/completions/cartwheel zsh/vendor-completions/_cartwheel fish/*/cartwheel.fish
-        ls doc/cartwheel/{{CHANGELOG.md,changelog.Debian.gz,docs/operate/incidents.md}}
+        ls doc/cartwheel/{{CHANGELOG.md,changelog.Debian.gz,docs/operate/incidents.md,deploy/balancers/nginx.conf}}
     """)
     assert node.call(f"systemctl is-active {UNITS}")[1].split() == ["inactive"] * 2
     assert node.call(f"systemctl is-enabled {UNITS}")[1].split() == ["disabled"] * 2
@@ -156,7 +148,7 @@ def check_removal(node: Machine) -> None:
 
     node.run("install -D /dev/null /var/lib/cartwheel-backup/kept; apt-get purge -y cartwheel")
     assert node.run("find /etc/systemd -name 'cartwheel*'") == ""
-    node.run(f"ls /var/lib/cartwheel-backup/kept /var/lib/cartwheel/backups/monday; {INSTALL}")
+    node.run(f"ls /var/lib/cartwheel-backup/kept /var/lib/cartwheel/backups/monday /etc/cartwheel/node.key; {INSTALL}")
     start(node)
     assert node.run("cartwheel get carts alice").strip() == "milk"
     print("a removal keeps the units enabled, and a purge keeps the data", flush=True)
@@ -178,19 +170,14 @@ def check_archive(node: Machine, binary: str) -> None:
     print("a node runs from the archive, and needs ReadWritePaths for another folder", flush=True)
 
 
-def main(binary: str) -> None:
-    with boot(binary) as machines:
-        node = machines["operator"]
-        check_installation(node)
-        configure(node)
-        check_certificates(node)
-        check_files_of_root(node)
-        check_unit(node)
-        check_upgrade(node)
-        check_removal(node)
-        check_archive(machines["n1"], binary)
-        check_metadata(node, binary)
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+def check_package(machines: dict[str, Machine], binary: str) -> None:
+    node = machines["operator"]
+    check_installation(node)
+    configure(node)
+    check_certificates(node)
+    check_files_of_root(node)
+    check_unit(node)
+    check_upgrade(node)
+    check_removal(node)
+    check_archive(machines["n1"], binary)
+    check_metadata(node, binary)

@@ -26,8 +26,8 @@ def output_of(*command: object) -> str:
 def build() -> Path:
     if binary := os.environ.get("CARTWHEEL_BINARY"):
         return Path(binary).resolve()
-    subprocess.run(["cargo", "build", "--locked", "--profile", "quick"], cwd=ROOT, check=True)
-    return TARGET / "quick/cartwheel"
+    subprocess.run(["cargo", "build", "--locked", "--profile", "quick", "--bin", "cartwheel-lab"], cwd=ROOT, check=True)
+    return TARGET / "quick/cartwheel-lab"
 
 
 def fuzz(binary: Path, *options: object) -> list[str]:

@@ -28,15 +28,17 @@ madsim() { (cd madsim && cargo run --quiet --locked -- --seeds "$seeds" >/dev/nu
 drills() { CARTWHEEL_DRILL_SEEDS=$seeds optimized --test drills -- --ignored no_wrong_answer; }
 scenarios() { ci/sim/each-scenario.sh "${seeds%..*}"; }
 
-CARTWHEEL_BINARY=$(ci/binary.sh)
+CARTWHEEL_BINARY=$(ci/binary.sh cartwheel-lab)
 export CARTWHEEL_BINARY
-ci/test.sh --profile optimized --test drills --test records --no-run
-(cd madsim && cargo build --locked)
-end=$((SECONDS + 60 * minutes))
 
 # The general swarm gets half of the time in one piece, so that its coverage can be judged.
 echo "=== the swarm, from seed $first"
 ci/sim/pairs.sh "$first..$((first + 1000000))" --budget "$((30 * minutes + 1))s" --junit fuzz-failures/junit.xml
+
+# Only the other searches need more than the simulator. Their builds do not count as time for searching.
+ci/test.sh --profile optimized --test drills --test records --no-run
+(cd madsim && cargo build --locked)
+end=$((SECONDS + 30 * minutes))
 
 seeds_run=("${searches[@]/*/0}")
 for ((turn = 0; SECONDS < end; turn++)); do

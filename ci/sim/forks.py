@@ -62,12 +62,12 @@ def check_example(commands: str, quoted: str) -> str:
 
     scenario = f"examples/protocol/{name}.toml"
     changed, unchanged = (
-        json.loads(run(f"target/{binary} sim run {scenario} --json")) for binary in ("quick/cartwheel", "unchanged")
+        json.loads(run(f"target/{binary} sim run {scenario} --json")) for binary in ("quick/cartwheel-lab", "unchanged")
     )
     assert changed["trace_digest"] == unchanged["trace_digest"], f"{name} changes runs without its setting"
     assert changed["experiment"] and changed["build"] != unchanged["build"]
     assert "no code in this build reads it" in run(
-        f"target/quick/cartwheel sim run {scenario} --set experiment.unread=1 2>&1 || true"
+        f"target/quick/cartwheel-lab sim run {scenario} --set experiment.unread=1 2>&1 || true"
     )
     return str(name)
 

@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 seeds=${1:-0..1000}
 
-cartwheel=$(ci/binary.sh)
+cartwheel=$(ci/binary.sh cartwheel-lab)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 if [ "$seeds" = short ]; then

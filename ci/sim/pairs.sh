@@ -11,7 +11,7 @@ trap 'rm -f "$summary"' EXIT
 # Fewer seeds miss the rarest pairs by chance.
 seeds_min=18500
 
-"$(ci/binary.sh)" fuzz --details --seeds "$@" | tee "$summary"
+"$(ci/binary.sh cartwheel-lab)" fuzz --details --seeds "$@" | tee "$summary"
 seeds=$(grep -m 1 -oE '[0-9,]+ seeds' "$summary" | tr -dc 0-9)
 if ((seeds < seeds_min)); then
   echo "coverage was not judged: that takes $seeds_min seeds, and $seeds were run"

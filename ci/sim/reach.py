@@ -34,7 +34,7 @@ GROUP_SEEDS = 25
 WRAPPER = """#!/bin/sh
 case $CARGO_CRATE_NAME in
   cartwheel_core | cartwheel_journal | cartwheel_link | cartwheel_sim | cartwheel_wire) exec "$@" -Cinstrument-coverage ;;
-  cartwheel) [ -z "$CARGO_BIN_NAME" ] || exec "$@" -Cinstrument-coverage ;;
+  cartwheel_lab) [ -z "$CARGO_BIN_NAME" ] || exec "$@" -Cinstrument-coverage ;;
 esac
 exec "$@"
 """
@@ -83,10 +83,10 @@ def build() -> Path:
         wrapper.write_text(WRAPPER)
         wrapper.chmod(0o755)
 
-    command = ["cargo", "build", "--locked", "--profile", "quick", "-p", "cartwheel"]
+    command = ["cargo", "build", "--locked", "--profile", "quick", "--bin", "cartwheel-lab"]
     subprocess.run(command, cwd=ROOT, env={**os.environ, "RUSTC_WORKSPACE_WRAPPER": str(wrapper)}, check=True)
     # The next quick build would otherwise find an instrumented binary in its place.
-    return Path(shutil.move(TARGET / "quick/cartwheel", folder / "cartwheel"))
+    return Path(shutil.move(TARGET / "quick/cartwheel-lab", folder / "cartwheel"))
 
 
 def run_group(binary: Path, llvm: Path, seeds: range) -> Reach:

@@ -16,8 +16,12 @@ rm -rf "$site" "$target/book" "$target/doc"
 node ci/site/book.mjs "$target/book"
 mdbook build "$target/book" --dest-dir "$site"
 
-cargo doc --no-deps --locked --features cartwheel-client/testing \
-  -p cartwheel-client -p cartwheel-app -p cartwheel-sim -p cartwheel-core -p cartwheel-check
+# The docs of every crate must build without warnings. The site has only those of the crates that users call.
+export RUSTDOCFLAGS="-D warnings"
+published=(cartwheel-{client,app,sim,core,check})
+cargo doc --no-deps --locked --workspace "${published[@]/#/--exclude=}"
+rm -r "$target/doc"
+cargo doc --no-deps --locked --features cartwheel-client/testing "${published[@]/#/--package=}"
 cp -r "$target/doc" "$site/api"
 # Rustdoc leaves links unresolved in the docs that it inherits from other crates.
 find "$site/api" -name '*.html' -exec sed -i -E 's/<a href="([A-Za-z_]+::[A-Za-z_:]+|dispatcher#[a-z-]+)"/<a/g' {} +

@@ -12,11 +12,11 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
-      - run: cargo build --release --locked
+      - run: cargo build --release --locked --bin cartwheel-lab
       - uses: actions/upload-artifact@v7
         with:
           name: cartwheel
-          path: target/release/cartwheel
+          path: target/release/cartwheel-lab
   fuzz:
     needs: build
     runs-on: ubuntu-latest
@@ -33,9 +33,9 @@ jobs:
       - env:
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
         run: |
-          chmod +x cartwheel
+          chmod +x cartwheel-lab
           first=$((GITHUB_RUN_NUMBER * 10000000))
-          exec ./cartwheel fuzz --seeds "$first..$((first + 10000000))" --shard "$SHARD" --budget 50m --junit fuzz-failures/junit.xml
+          exec ./cartwheel-lab fuzz --seeds "$first..$((first + 10000000))" --shard "$SHARD" --budget 50m --junit fuzz-failures/junit.xml
       - if: ${{ !success() }}
         uses: actions/upload-artifact@v7
         with:

@@ -192,6 +192,7 @@ fn bucket_type_settings_are_reported_too() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_visit_that_expects_no_siblings_fails() {
     let app = App::new(|| ()).visit("add", async |v, ()| {
         v.client().bucket("b").get("k").await?.value()?;
@@ -251,6 +252,7 @@ fn waiting_for_something_unsimulated_is_reported() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_visit_that_never_succeeds_does_not_pass() {
     let app = App::new(|| ()).visit("add", async |v, ()| {
         v.client()

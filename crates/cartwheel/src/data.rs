@@ -15,9 +15,10 @@ mod replicas;
 mod top;
 mod write;
 
+use cartwheel_cli::output::CommandResult;
+
 use crate::common::access::Connected;
 use crate::common::client::run_command;
-use crate::common::output::CommandResult;
 
 #[derive(clap::Subcommand)]
 pub enum Command {

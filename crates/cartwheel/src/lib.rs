@@ -30,7 +30,6 @@ mod data;
 mod manual;
 mod operate;
 mod simulate;
-mod usage;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -40,8 +39,6 @@ pub use cartwheel_core::id::NodeId;
 pub use cartwheel_core::read_policy;
 pub use cartwheel_sim::scenario::register_read_policy;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-
-use crate::common::{files, output};
 
 /// An always-writable, leaderless key-value store modelled on Amazon's Dynamo, with a simulator that tests
 /// it.
@@ -95,9 +92,10 @@ pub fn run() -> ExitCode {
     let matches = manual::with_groups(Cli::command(), &AUDIENCES).try_get_matches();
     let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
-        Err(error) => usage::without_secrets(usage::with_tip(error)).exit(),
+        Err(error) => cartwheel_cli::usage::exit(error, &Cli::command()),
     };
 
+    cartwheel_parquet::register();
     let result = match cli.command {
         Command::Simulate(command) => simulate::run(command),
         Command::Operate(command) => operate::run(command),
@@ -106,11 +104,7 @@ pub fn run() -> ExitCode {
         Command::Man { dir } => manual::man(Cli::command(), dir.as_deref()),
     };
 
-    files::report_replaced();
-    let mut status = result.unwrap_or_else(|why| output::report_bad_input(&why));
-    if let Some(why) = output::unwritten_result() {
-        status = output::report_bad_input(&why);
-    }
-    simulate::watch::exit_by_signal();
+    let status = cartwheel_cli::finish(result);
+    cartwheel_lab::watch::exit_by_signal();
     status
 }

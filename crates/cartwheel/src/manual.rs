@@ -4,9 +4,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::anyhow;
+use cartwheel_cli::output::{CommandResult, print_success};
 use clap::Command;
-
-use crate::common::output::{CommandResult, print_success};
 
 const FIRST_STEPS: &str = "\
   cartwheel sim run shopping-cart --seed 42   simulate five nodes under faults

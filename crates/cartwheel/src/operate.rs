@@ -15,7 +15,7 @@ mod restore;
 mod security;
 mod serve;
 
-use crate::common::output::CommandResult;
+use cartwheel_cli::output::CommandResult;
 
 #[derive(clap::Subcommand)]
 pub enum Command {

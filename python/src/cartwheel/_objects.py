@@ -7,7 +7,6 @@ import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from email.utils import parsedate_to_datetime
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import quote, unquote
 
@@ -284,9 +283,6 @@ def _content_of(headers: dict[str, str], value: bytes) -> Content:
 def _expiry_of(headers: dict[str, str]) -> datetime | None:
     if exact := headers.get("x-cartwheel-expires-at"):
         return EPOCH + timedelta(microseconds=int(exact))
-    if date := headers.get("x-cartwheel-expires"):
-        # Nodes before 0.2.0 send only whole seconds. The end of that second is never too early.
-        return parsedate_to_datetime(date) + timedelta(microseconds=999_999)
     return None
 
 

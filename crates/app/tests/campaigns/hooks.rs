@@ -23,6 +23,7 @@ fn quick_story<S: 'static>(app: App<S>, rest: &str) -> String {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_saved_failure_runs_first_and_a_teardown_follows_each_run() {
     let directory = tempfile::tempdir().unwrap();
     let open = Arc::new(AtomicI64::new(0));
@@ -59,6 +60,7 @@ fn a_panic_fails_the_run_even_if_it_is_caught() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn each_client_has_its_own_clock_and_its_own_state() {
     let clock = App::new(|| Cell::new(SystemTime::UNIX_EPOCH)).visit("go", async |v, latest| {
         assert!(latest.replace(v.wall_clock()) <= v.wall_clock());
@@ -78,6 +80,7 @@ fn each_client_has_its_own_clock_and_its_own_state() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_update_keeps_the_expiry_of_a_content_that_was_read() {
     let app = App::new(|| ()).visit("go", async |v, ()| {
         let bucket = v.client().bucket("b");

@@ -168,6 +168,7 @@ fn the_limits_are_those_of_a_real_node_unless_the_scenario_overrides_them() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_test_that_tests_nothing_fails() {
     let failure = |app| fuzz(app, "", 1).unwrap_err().story;
     let idle = App::new(|| ())
@@ -230,6 +231,7 @@ fn a_crash_finds_an_update_of_two_keys_that_is_half_done() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_failure_file_is_replaced_atomically() {
     let directory = tempfile::tempdir().unwrap();
     let app = App::new(|| ())

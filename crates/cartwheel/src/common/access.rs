@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use cartwheel_cli::files::protect_input;
+use cartwheel_cli::output::{counted, warn};
+use cartwheel_cli::usage::NODE_VARIABLE;
 use cartwheel_node::{CERTIFICATE_WARNING_DAYS, CallerTls, is_inline_key};
 
 use super::client::{Client, choose};
-use super::files::protect_input;
-use super::output::{counted, warn};
 
-pub const NODE_VARIABLE: &str = "CARTWHEEL_NODE";
 pub const NODE_DEFAULT: &str = "http://127.0.0.1:8098";
 
 #[derive(clap::Args)]

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use super::output::quoted;
+use cartwheel_cli::output::quoted;
 
 const CONNECTION_OPTIONS: [&str; 5] = ["--node", "--ca", "--user", "--certificate", "--key"];
 

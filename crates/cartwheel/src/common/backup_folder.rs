@@ -8,13 +8,13 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::files::cannot_write;
+use cartwheel_cli::output::{print_progress, shell_path};
 use cartwheel_store::{Download, remove_directory, replace_file};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 pub use self::coverage::Redundancy;
 pub use self::manifest::{Copied, FORMAT, MANIFEST, Manifest, Member, State, is_recent};
-use crate::common::files::cannot_write;
-use crate::common::output::{print_progress, shell_path};
 
 /// The file whose presence keeps `prune` and `create --keep` from deleting a backup.
 const PROTECTED: &str = "protected";

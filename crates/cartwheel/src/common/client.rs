@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
+use cartwheel_cli::output::{print_progress, report_failure};
 use cartwheel_http::Connection;
 use cartwheel_node::data::PropsLine;
 use cartwheel_node::{AdminAnswer, AdminError, CallerTls, ClusterReport, Stream};
@@ -29,7 +30,6 @@ pub use self::errors::{NoResponse, may_be_applied};
 use self::errors::{has_no_store, may_fail_over};
 pub use self::route::{Introduction, Route, Unidentified};
 use super::lookup;
-use super::output::{print_progress, report_failure};
 
 /// Set by `cartwheel.fuzz` for its subprocesses. Holds the path of a file in which they report attempts to
 /// reach real nodes.
@@ -368,7 +368,7 @@ impl Client {
         }
         let unexpected = |error| {
             anyhow!(
-                "{self}: this release cannot decode the response: {error}. A node before 0.1.5 must be upgraded through 0.1.5"
+                "{self}: this release cannot decode the response: {error}. A node before 0.2.0 must be upgraded through 0.2.0"
             )
         };
         parse(response.body()).map_err(unexpected)

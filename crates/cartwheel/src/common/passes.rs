@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use cartwheel_cli::output::{print_progress, spinner};
 use cartwheel_node::{DiskReport, Report, RoundReport, Rounds};
 use indicatif::{HumanBytes, ProgressBar};
 use serde::Serialize;
 
 use super::client::Client;
-use super::output::{print_progress, spinner};
 use super::survey::{NodeSurvey, join_in_order};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -4,6 +4,8 @@ use std::io::{self, BufWriter, ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::files::read_input_line;
+use cartwheel_cli::output::{counted, print_json_or, print_progress, report_bad_input, spinner, warn};
 use cartwheel_node::data::{BucketSize, PageRequest, UserBytes};
 use http::Method;
 use indicatif::{HumanBytes, ProgressBar};
@@ -14,8 +16,6 @@ use super::names::{Bucket, NameArgs, Presence, choose, listed, name};
 use super::object::bucket_path;
 use super::pages::Pages;
 use crate::common::client::Client;
-use crate::common::files::read_input_line;
-use crate::common::output::{counted, print_json_or, print_progress, report_bad_input, spinner, warn};
 
 #[derive(clap::Args)]
 #[group(skip)]

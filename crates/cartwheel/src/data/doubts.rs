@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use cartwheel_cli::output::{counted, spinner, warn};
 use cartwheel_node::{ClusterReport, RingPhase};
 
 use crate::common::client::Client;
-use crate::common::output::{counted, spinner, warn};
 use crate::common::survey::{NodeSurvey, members};
 
 /// How long a listing waits for hints to be delivered to running members.

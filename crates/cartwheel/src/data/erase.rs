@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail, ensure};
+use cartwheel_cli::output::{print_json_or, spinner};
 use cartwheel_node::data::UserBytes;
 use cartwheel_node::{ObjectReport, ReplicaReport};
 use serde::Serialize;
@@ -18,7 +19,6 @@ use super::names::{NameArgs, name};
 use super::object::{KeyArgs, Target};
 use super::write::delete_all_versions;
 use crate::common::client::Client;
-use crate::common::output::{print_json_or, spinner};
 use crate::common::passes::compact_members;
 use crate::common::survey::{NodeSurvey, members};
 
@@ -125,7 +125,7 @@ async fn erase_deleted(
     members: &[NodeSurvey],
     targets: &[Target],
 ) -> Result<(Vec<Remainder>, BTreeMap<String, Vec<String>>)> {
-    // This finds a member that is down or too old, before the others spend hours on compactions.
+    // This finds a member that is down, before the others spend hours on compactions.
     copies(client, members).await?;
 
     let mut remainders = Vec::new();

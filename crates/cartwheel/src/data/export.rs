@@ -12,6 +12,7 @@ use bytes::Bytes;
 use cartwheel_bulk::distinct::DistinctBuckets;
 use cartwheel_bulk::input::is_standard_stream;
 use cartwheel_bulk::plain::Format;
+use cartwheel_cli::output::{counted, print_line, print_progress, spinner, to_json, warn};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_node::data::{KeyLine, PageRequest, PropsLine, UserBytes};
@@ -25,7 +26,6 @@ use super::names::{Bucket, NameArgs, Reading, name};
 use super::pages::{self, Pages, Scope};
 use crate::common::client::Client;
 use crate::common::duration::{date, now_ms};
-use crate::common::output::{counted, print_line, print_progress, spinner, to_json, warn};
 use crate::common::signals::stop_signal;
 use crate::common::survey::NodeSurvey;
 

@@ -13,6 +13,10 @@ use anyhow::{Result, anyhow, bail, ensure};
 use cartwheel_bulk::input::{Input, is_standard_stream, json_error};
 use cartwheel_bulk::json::{check_export_line, decode_key, encode_key};
 use cartwheel_bulk::plain::{self, Format};
+use cartwheel_cli::files::{
+    Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links, sync,
+    temporary_for,
+};
 use cartwheel_core::version::Siblings;
 use cartwheel_node::data::{KeyLine, PropsLine};
 use serde::{Deserialize, Serialize};
@@ -23,10 +27,6 @@ pub use self::previous::Source;
 use self::previous::{Contents, replace_and_keep, why_keep};
 use super::pages::Scope;
 use crate::common::duration::moment_us;
-use crate::common::files::{
-    Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links, sync,
-    temporary_for,
-};
 
 const FORMAT: u64 = 1;
 const BUFFER_BYTES: usize = 256 << 10;

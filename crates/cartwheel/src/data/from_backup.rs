@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Error, Result, anyhow, bail};
 use bytes::Bytes;
+use cartwheel_cli::output::counted;
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
@@ -20,7 +21,6 @@ use super::export_file::{CopyTimes, Source};
 use super::names::Bucket;
 use crate::common::backup_folder::{Manifest, node_backups};
 use crate::common::duration::now_ms;
-use crate::common::output::counted;
 
 /// A disk key, and its record unless that is damaged.
 type Entry = (Bytes, Option<Record>);

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
+use cartwheel_cli::output::{print_line, print_progress, to_json};
 use cartwheel_http::Version;
 use cartwheel_node::data::UserBytes;
 use http::{HeaderMap, HeaderValue, Method};
@@ -11,7 +12,6 @@ use serde_json::{Map, Value, json};
 
 use super::object::{KeyArgs, NOT_FOUND, Object, Target, header, homes, query, quorum};
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_progress, to_json};
 
 /// The exit status if a key has siblings.
 const HAS_SIBLINGS: u8 = 4;

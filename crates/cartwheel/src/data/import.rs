@@ -18,6 +18,9 @@ use std::process::ExitCode;
 use anyhow::{Error, Result, anyhow};
 use cartwheel_bulk::input::{Input, InputFormat};
 use cartwheel_bulk::plain::{self, Options, Parsed};
+use cartwheel_cli::output::{
+    BAD_INPUT, print_error, print_line, print_progress, progress_bar, spinner, success_if, to_json, warn,
+};
 use cartwheel_node::data::{KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, UserBytes, Window};
 use indicatif::ProgressBar;
 
@@ -29,9 +32,6 @@ use super::export_file::{self, Line};
 use super::names::{Bucket, NameArgs, bucket_name, name};
 use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
-use crate::common::output::{
-    BAD_INPUT, print_error, print_line, print_progress, progress_bar, spinner, success_if, to_json, warn,
-};
 
 /// A batch is sent as soon as it reaches this size.
 const BATCH_BYTES_MAX: usize = 2 << 20;
@@ -184,8 +184,6 @@ struct Import<'a> {
     batch_bytes: usize,
     in_flight: Option<SentBatch>,
     hasher: RandomState,
-    /// Whether a batch may have several lines for a key. Only merges can, and not on a node of 0.1.5.
-    may_repeat_keys: bool,
     /// The hashes of the file's keys, to find those that only the cluster has. Empty unless this is a rollback.
     seen: HashSet<u64>,
     /// The buckets of the file's keys. Empty unless this is a rollback.
@@ -296,7 +294,6 @@ async fn import(
         batch_bytes: 0,
         in_flight: None,
         hasher: RandomState::new(),
-        may_repeat_keys: !args.rollback,
         seen: HashSet::new(),
         buckets: BTreeSet::new(),
         bad_values: 0,

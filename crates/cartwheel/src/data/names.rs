@@ -13,6 +13,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::sync::atomic::Ordering;
 
 use anyhow::{Result, anyhow};
+use cartwheel_cli::output::as_text;
 use cartwheel_node::data::{PARTIAL_QUERY, Page, PageRequest, PropsLine, UserBytes};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use http::Method;
@@ -20,7 +21,6 @@ use serde_json::json;
 
 use crate::common::advice::next_command;
 use crate::common::client::Client;
-use crate::common::output::as_text;
 
 #[derive(Clone, clap::Args)]
 pub struct NameArgs {

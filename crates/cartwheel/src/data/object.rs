@@ -2,6 +2,7 @@
 
 use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
+use cartwheel_cli::output::warn;
 use cartwheel_http::{Version, versions};
 use cartwheel_node::data::UserBytes;
 use cartwheel_riak::ErrorCode;
@@ -11,7 +12,6 @@ use serde_json::{Value, json};
 
 use super::names::{Bucket, NameArgs, Presence, choose, name};
 use crate::common::client::Client;
-use crate::common::output::warn;
 
 /// The exit status if a key has no value.
 pub const NOT_FOUND: u8 = 3;

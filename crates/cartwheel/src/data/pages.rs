@@ -51,7 +51,6 @@ impl<'a> Pages<'a> {
             bail!(doubts::lack_of_replicas(self.client));
         }
 
-        // A node of 0.1.5 returns partial pages without being asked.
         let Page { found, next, partial } = self.client.decode_with(&response, parse)?;
         self.client
             .saw_partial_listing

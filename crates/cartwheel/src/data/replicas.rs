@@ -1,11 +1,11 @@
 //! `cartwheel object` shows a key on each of its replicas.
 
 use anyhow::Result;
+use cartwheel_cli::output::{CommandResult, print_line, success_if, to_json};
+use cartwheel_cli::table::Table;
 use cartwheel_node::{ObjectReport, ReplicaState, VersionReport};
 
 use super::object::{KeyArgs, replicas_path};
-use crate::common::output::{CommandResult, print_line, success_if, to_json};
-use crate::common::table::Table;
 use crate::common::{access, client};
 
 #[derive(clap::Args)]

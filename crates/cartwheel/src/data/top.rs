@@ -3,8 +3,10 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use bytes::Bytes;
+use cartwheel_cli::output::{counted, print_json_or, quoted, spinner};
+use cartwheel_cli::table::Table;
 use cartwheel_node::top::{
     Name, ROWS_DEFAULT, ROWS_MAX, SECONDS_DEFAULT, SECONDS_MAX, Sizes, TopReport, Traffic,
 };
@@ -14,8 +16,6 @@ use indicatif::HumanBytes;
 
 use super::names::bucket_name;
 use crate::common::client::Client;
-use crate::common::output::{counted, print_json_or, quoted, spinner};
-use crate::common::table::Table;
 
 /// The exit status if a member is not included.
 const INCOMPLETE: u8 = 3;
@@ -39,10 +39,6 @@ pub async fn run(client: &Client, Args { seconds, rows }: &Args, json: bool) -> 
     let path = format!("/top?seconds={seconds}&rows={rows}");
     let response = client.send(Method::GET, &path, Bytes::new()).await?;
     drop(bar);
-    ensure!(
-        response.status() != 404,
-        "{client} has no `top`; upgrade it, or ask another node"
-    );
 
     let report: TopReport = client.decode(&response)?;
     print_json_or(json, &report, text);

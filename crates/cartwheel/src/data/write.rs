@@ -13,6 +13,7 @@ use std::process::ExitCode;
 
 use anyhow::{Error, Result, anyhow, bail};
 use bytes::Bytes;
+use cartwheel_cli::output::{counted, print_line, print_progress, print_success, to_json};
 use cartwheel_node::data::VALUE_BYTES_MAX;
 use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
@@ -22,7 +23,6 @@ use super::get::read_data_type;
 use super::object::{KeyArgs, NOT_FOUND, Object, Target, is_not_found, query, quorum};
 use crate::common::client::{Client, NoResponse};
 use crate::common::duration::seconds;
-use crate::common::output::{counted, print_line, print_progress, print_success, to_json};
 
 #[derive(clap::Args)]
 #[group(skip)]

@@ -12,8 +12,9 @@ mod erlang;
 mod grid;
 mod security;
 
+use cartwheel_cli::output::{CommandResult, print_success};
+
 use super::cluster::{show, status};
-use crate::common::output::{CommandResult, print_success};
 use crate::common::{access, client};
 
 #[derive(clap::Args)]

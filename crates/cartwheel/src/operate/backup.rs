@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::output::{CommandResult, counted, print_result, print_success};
 use serde_json::json;
 
 use self::catalog::Catalog;
 use crate::common::access::Connected;
 use crate::common::backup_folder::{self, Manifest};
 use crate::common::client::{Client, run_command};
-use crate::common::output::{CommandResult, counted, print_result, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {

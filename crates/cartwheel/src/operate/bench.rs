@@ -7,18 +7,19 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::build::warn_if_slow;
+use cartwheel_cli::files;
+use cartwheel_cli::output::{
+    CommandResult, print_line, print_progress, progress_bar, report_failure, to_json,
+};
+use cartwheel_cli::usage::NODE_VARIABLE;
 use cartwheel_load::{Error, Event, Figure, Loop, Plan, Popularity, Sizes, Target, Workload};
 use clap::value_parser;
 use humantime::parse_duration;
 use indicatif::ProgressBar;
 use serde::Serialize;
 
-use crate::common::access::{NODE_DEFAULT, NODE_VARIABLE};
-use crate::common::build::warn_if_slow;
-use crate::common::files;
-use crate::common::output::{
-    CommandResult, print_line, print_progress, progress_bar, report_failure, to_json,
-};
+use crate::common::access::NODE_DEFAULT;
 
 const ABOUT: &str = "\
 Works with both Cartwheel and Riak. List all nodes of the cluster: CPU time is also measured for those on this machine. Records are

@@ -11,9 +11,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
+use cartwheel_cli::output::{CommandResult, print_line};
 
 pub use self::authority::{Authority, Pair};
-use crate::common::output::{CommandResult, print_line};
 
 /// The default validity of certificates: 13 months, which leaves some slack for a yearly renewal.
 pub const CERTIFICATE_DAYS: u32 = 397;

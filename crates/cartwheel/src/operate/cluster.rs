@@ -12,13 +12,13 @@ mod warnings;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
+use cartwheel_cli::output::{CommandResult, counted, print_line, print_result};
 use cartwheel_node::{
     AcceptedLoss, AdminAnswer, CancelRequest, ChangeKind, ChangeReport, CommitRequest, RaiseRequest,
 };
 
 use crate::common::advice::next_command;
 use crate::common::client::Client;
-use crate::common::output::{CommandResult, counted, print_line, print_result};
 use crate::common::survey::survey;
 use crate::common::{access, client};
 

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
+use cartwheel_cli::output::{CommandResult, counted, print_line, print_success, report_bad_input, warn};
 use cartwheel_node::Settings;
 
 use super::serve::{ConfigPath, environment};
-use crate::common::output::{CommandResult, counted, print_line, print_success, report_bad_input, warn};
 
 #[derive(clap::Subcommand)]
 pub enum Command {

@@ -12,14 +12,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::build::warn_if_slow;
+use cartwheel_cli::files::report_replaced;
+use cartwheel_cli::output::{CommandResult, print_line, report_bad_input};
 use rustix::process::Signal;
 use tokio::task::JoinSet;
 
 use self::child::{Child, Exit};
 use self::node::Node;
-use crate::common::build::warn_if_slow;
-use crate::common::files::report_replaced;
-use crate::common::output::{CommandResult, print_line, report_bad_input};
 use crate::common::signals::{stop_signal, terminal_closed};
 
 #[derive(clap::Args)]

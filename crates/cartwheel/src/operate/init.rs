@@ -16,6 +16,8 @@ mod templates;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use cartwheel_cli::files::keep_new_files_private;
+use cartwheel_cli::output::{CommandResult, counted, print_success, shell_path, warn};
 use cartwheel_core::membership::FOUNDERS_MIN;
 use cartwheel_node::Settings;
 
@@ -25,8 +27,6 @@ use self::changes::Changes;
 use self::host::Host;
 use self::nodes::Node;
 use super::cert::{AUTHORITY_DAYS, Authority, CERTIFICATE_DAYS};
-use crate::common::files::keep_new_files_private;
-use crate::common::output::{CommandResult, counted, print_success, shell_path, warn};
 
 pub const EXAMPLES: &str = "\
 Examples:

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
+use cartwheel_cli::output::{CommandResult, counted, print_line, progress_bar, spinner};
 use cartwheel_core::Key;
 use cartwheel_node::{Novelty, Settings};
 use indicatif::ProgressBar;
 
 use super::serve::environment;
-use crate::common::output::{CommandResult, counted, print_line, progress_bar, spinner};
 use crate::data::names::{Bucket, NameArgs};
 
 /// The exit status if the directory may have records besides those that were read.

@@ -4,13 +4,13 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::files::keep_new_files_private;
+use cartwheel_cli::output::{CommandResult, print_success, spinner, warn};
 use cartwheel_core::membership::base_name;
 use cartwheel_node::{RestoreTarget, Settings};
 
 use super::serve::environment;
 use crate::common::backup_folder::{Manifest, member_folder};
-use crate::common::files::keep_new_files_private;
-use crate::common::output::{CommandResult, print_success, spinner, warn};
 
 pub const WHOLE_CLUSTER: &str = "\
 To restore a whole cluster, stop all nodes and restore each of them before starting any. This undoes

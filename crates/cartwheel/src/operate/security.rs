@@ -1,9 +1,8 @@
 //! `cartwheel security` hashes passwords for a security file.
 
 use anyhow::{anyhow, bail};
-
-use crate::common::files::read_input_line;
-use crate::common::output::{CommandResult, print_success};
+use cartwheel_cli::files::read_input_line;
+use cartwheel_cli::output::{CommandResult, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {

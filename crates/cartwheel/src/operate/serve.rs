@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::anyhow;
+use cartwheel_cli::build::slowness;
+use cartwheel_cli::files::keep_new_files_private;
+use cartwheel_cli::output::{BAD_INPUT, CommandResult};
 use cartwheel_node::{Reloader, ServeError, Settings};
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use self::log::Log;
-use crate::common::build::slowness;
-use crate::common::files::keep_new_files_private;
-use crate::common::output::{BAD_INPUT, CommandResult};
 use crate::common::signals::{input_closed, stop_signal, survive_file_size_limit};
 
 #[derive(clap::Args)]

@@ -2,7 +2,7 @@
 
 use std::process::{self, ExitCode};
 
-use crate::common::output::{BAD_INPUT, CommandResult, print_error};
+use cartwheel_cli::output::{BAD_INPUT, CommandResult, print_error};
 
 pub fn run() -> CommandResult {
     cartwheel_app::process::serve(|why| {

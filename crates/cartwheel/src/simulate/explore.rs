@@ -8,18 +8,18 @@ mod server;
 use std::path::PathBuf;
 
 use anyhow::{Result, bail};
+use cartwheel_cli::files::protect_scenario;
+use cartwheel_cli::output::{CommandResult, print_line};
+use cartwheel_core::flaw::Flaw;
 use cartwheel_explorer::Explorer;
+use cartwheel_lab::arguments::{flaws, refuse_leader};
+use cartwheel_lab::settings::{ScenarioPath, Settings};
+use cartwheel_lab::sim::with_progress;
 use cartwheel_sim::page::Badge;
 use cartwheel_sim::{Observers, ScenarioFile};
 
 use self::export::Export;
 use self::runs::{Run, Runs};
-use super::arguments::{flaws, refuse_leader};
-use super::settings::{ScenarioPath, Settings};
-use super::sim::with_progress;
-use crate::common::files::protect_scenario;
-use crate::common::output::{CommandResult, print_line};
-use cartwheel_core::flaw::Flaw;
 
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 after Ctrl-C or an export, 2 on bad input.")]

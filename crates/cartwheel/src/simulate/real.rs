@@ -6,6 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::build::warn_if_slow;
+use cartwheel_cli::files::{name_of_run, protect_scenario};
+use cartwheel_cli::output::{CommandResult, print_progress, print_report, success_if};
+use cartwheel_cli::provenance;
+use cartwheel_lab::history;
+use cartwheel_lab::operations::OperationsFile;
 use cartwheel_real::{NetworkKind, Options, PlayError, Report, check, play};
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{OperationRow, ScenarioFile};
@@ -13,12 +19,6 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use self::comparison::Comparison;
-use super::history;
-use super::operations::OperationsFile;
-use crate::common::build::warn_if_slow;
-use crate::common::files::{name_of_run, protect_scenario};
-use crate::common::output::{CommandResult, print_progress, print_report, success_if};
-use crate::common::provenance;
 
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run.")]
@@ -27,9 +27,9 @@ pub struct Args {
     #[arg(required = true)]
     scenarios: Vec<PathBuf>,
     #[command(flatten)]
-    settings: super::settings::Settings,
+    settings: cartwheel_lab::settings::Settings,
     /// Seeds to run, as FROM..TO (excluding TO) or as a count starting from 0.
-    #[arg(long, value_parser = super::arguments::seeds, conflicts_with_all = ["seed", "times"])]
+    #[arg(long, value_parser = cartwheel_lab::arguments::seeds, conflicts_with_all = ["seed", "times"])]
     seeds: Option<std::ops::Range<u64>>,
     /// Random seed for clients and faults. Defaults to the seed in the file, or 1.
     #[arg(long)]
@@ -226,6 +226,6 @@ fn print_outcome(args: &Args, scenario: &ScenarioFile, seed: u64, report: Report
     } else if args.json {
         print_report(&report, true);
     } else {
-        super::rows::print_rows(report.to_string().lines().map(str::to_owned));
+        cartwheel_lab::rows::print_rows(report.to_string().lines().map(str::to_owned));
     }
 }

@@ -21,6 +21,7 @@ fn run(scenario: &str, line: &str) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn no_fault_excuses_a_run_in_which_every_put_fails() {
     let too_large = "disk.record_bytes_max = 1000
         workload.registers = { keys = 5, value_bytes = 5000, delete = 0.2 }
@@ -124,6 +125,7 @@ const LOSS: &str = "duration = '600ms'
     fault.wipe_disk = { at = '500ms', lasts = '50ms', node = 1 }";
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_swarm_takes_the_settings_of_a_fork_and_each_output_names_the_oracles_that_are_off() {
     let off = "--set oracles_off=[QuorumTruth,Regular]";
     let (status, text) = run(

@@ -91,6 +91,24 @@ fn a_mistake_gets_one_short_line() {
 }
 
 #[test]
+fn an_impossible_value_has_status_2_and_a_failed_expectation_status_1() {
+    for (text, key) in [
+        ("[network]\nloss = 2.0", "loss"),
+        ("[cluster]\nnodes = 5\nn = 6", "n"),
+        ("duration = '-500us'", "duration"),
+    ] {
+        let (status, _, errors) = attempt(text, "sim run s.toml");
+        assert!(
+            status == 2 && errors.contains(key) && errors.lines().count() == 1,
+            "{errors}"
+        );
+    }
+
+    let strict = "duration = '200ms'\n[expect]\nlost_writes_min = 1";
+    assert_eq!(attempt(strict, "sim run s.toml").0, 1);
+}
+
+#[test]
 fn the_verdict_blames_settle_only_if_more_time_makes_the_run_green() {
     let text = "duration = '1s'\n[workload]\ndelete = 0.5";
     assert_eq!(report(text, "")["verdict"], "green");

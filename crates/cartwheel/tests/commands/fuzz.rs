@@ -5,7 +5,6 @@ mod triage;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use quick_junit::{TestCase, TestCaseStatus};
 use serde_json::Value;
 
 use crate::unwrapped;
@@ -63,13 +62,41 @@ fn text(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes).unwrap()
 }
 
+#[derive(Debug)]
+struct TestCase {
+    name: String,
+    /// The message and the description.
+    failure: Option<(String, String)>,
+    system_out: Option<String>,
+}
+
 fn test_cases(report: &Path) -> Vec<TestCase> {
     let xml = std::fs::read_to_string(report).unwrap();
-    let mut report = quick_junit::Report::deserialize_from_str(&xml).unwrap();
-    report.test_suites.remove(0).test_cases
+    let report = roxmltree::Document::parse(&xml).unwrap();
+    let text = |node: roxmltree::Node| node.text().unwrap_or_default().to_owned();
+
+    let mut cases = Vec::new();
+    for case in report.descendants().filter(|node| node.has_tag_name("testcase")) {
+        let child = |name: &str| case.children().find(|node| node.has_tag_name(name));
+        cases.push(TestCase {
+            name: case.attribute("name").unwrap().to_owned(),
+            failure: child("failure").map(|node| (node.attribute("message").unwrap().to_owned(), text(node))),
+            system_out: child("system-out").map(text),
+        });
+    }
+
+    let failures = cases.iter().filter(|case| case.failure.is_some()).count();
+    for (name, count) in [("tests", cases.len()), ("failures", failures)] {
+        assert_eq!(
+            report.root_element().attribute(name),
+            Some(count.to_string().as_str())
+        );
+    }
+    cases
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn each_output_of_a_failing_campaign_explains_and_reproduces_the_failure() {
     let directory = directory();
     let dir = directory.path();
@@ -103,14 +130,8 @@ fn each_output_of_a_failing_campaign_explains_and_reproduces_the_failure() {
     }
 
     let case = test_cases(&dir.join("report.xml")).remove(1);
-    let TestCaseStatus::NonSuccess {
-        message, description, ..
-    } = case.status
-    else {
-        panic!("{case:?}")
-    };
-    assert_eq!((case.name.as_str(), message.unwrap().as_str()), ("seed 0", cause));
-    let description = description.unwrap();
+    let (message, description) = case.failure.unwrap();
+    assert_eq!((case.name.as_str(), message.as_str()), ("seed 0", cause));
     for part in [
         &failure["replay"],
         &shrunk["replay"],
@@ -207,10 +228,7 @@ fn a_campaign_that_checked_nothing_does_not_pass() {
         );
         assert_eq!(output.status.code(), Some(1), "{}", text(output.stderr));
         assert!(text(output.stdout).contains("result        nothing was checked: "));
-        assert!(matches!(
-            test_cases(&dir.join("report.xml"))[0].status,
-            TestCaseStatus::NonSuccess { .. }
-        ));
+        assert!(test_cases(&dir.join("report.xml"))[0].failure.is_some());
     }
 }
 
@@ -257,6 +275,7 @@ fn scenarios_with_seeds_above_the_integers_of_toml_can_be_used_again() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_event_that_did_not_happen_is_given_as_the_cause() {
     let directory = directory();
     let scenario = scenario() + "[expect.happened]\ncrashes = 3\n";

@@ -7,6 +7,7 @@ mod failed_writes;
 mod first_steps;
 mod fuzz;
 mod oversized;
+mod replay;
 mod reports;
 mod spellings;
 mod sweep;

@@ -52,6 +52,7 @@ pub fn restore(cluster: &Cluster, node: usize, name: &str) -> std::process::Outp
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_whole_cluster_can_be_restored_from_its_backups() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "kept");

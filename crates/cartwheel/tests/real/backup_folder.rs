@@ -95,6 +95,7 @@ fn restart(cluster: &mut Cluster, nodes: &[usize]) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_cluster_is_restored_from_a_backup_that_was_interrupted() {
     let mut cluster = filled(5);
     let before = contents(&cluster.nodes[0]);
@@ -154,6 +155,7 @@ fn a_cluster_is_restored_from_a_backup_that_was_interrupted() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_backup_that_lacks_a_member_is_usable_and_never_changes() {
     let mut cluster = filled(3);
     create_type(&cluster, "cache", &json!({ "w": 1 }));

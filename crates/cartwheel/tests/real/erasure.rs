@@ -126,6 +126,7 @@ fn an_erased_value_is_in_no_file_of_any_node() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn names_and_counts_are_erased_once_their_tombstones_are_reaped() {
     let [name, counter] = Marker::several();
     let reaping = "request_timeout_ms = 2000\nreap_after_ms = 2000\ntombstone_retention_ms = 1000";

@@ -54,6 +54,7 @@ fn shared_layers(backup: &str) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn each_backup_is_whole_whichever_others_are_gone() {
     let (mut cluster, dir) = filled();
     let mut backups = Vec::new();
@@ -88,6 +89,7 @@ fn each_backup_is_whole_whichever_others_are_gone() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn damage_to_a_shared_file_is_found_and_does_not_spread() {
     let (cluster, dir) = filled();
     let node = &cluster.nodes[0];

@@ -250,6 +250,7 @@ fn a_balancer_follows_the_members_and_keeps_its_edits() {
 /// The node runs from a copy of its folder, which lags until the test installs a step.
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "second tier: slow"]
 fn the_authority_changes_in_order_and_only_after_the_nodes_have_the_last_step() {
     let dir = tempfile::tempdir().expect("a directory");
     let [.., high, low] = std::process::id().to_be_bytes();

@@ -53,6 +53,7 @@ fn roll_back(cluster: &Cluster, backup: &str, window: &[String; 2], options: &[&
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn every_cart_has_its_items_from_the_backup_and_since() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];

@@ -224,6 +224,7 @@ fn assert_other_http_listings(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_name_that_is_not_text_fails_a_listing_unless_it_may_be_escaped() {
     let (cluster, pb) = three_nodes();
     let at = cluster.http(0);

@@ -17,6 +17,7 @@ fn security(node: &Node, words: &str) -> String {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn one_command_loads_a_backup_with_its_types_and_users() {
     let old = Cluster::of_size(5, |_| String::new());
     for kind in TYPES {

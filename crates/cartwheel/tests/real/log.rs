@@ -14,6 +14,7 @@ fn full_pipe() -> (PipeReader, PipeWriter) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_log_tells_the_story_of_an_outage() {
     let mut cluster = Cluster::of_three();
     cluster.nodes[2].wait_until_logged(&format!(

@@ -31,6 +31,7 @@ fn data_lost(node: &Node) -> Option<Value> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_partial_restore_shows_on_every_node_until_it_is_accepted() {
     let mut cluster = Cluster::of_size(4, |_| String::new());
     wait_until("n1 knows all stores", || {

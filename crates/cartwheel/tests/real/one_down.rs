@@ -206,6 +206,7 @@ fn a_delete_without_a_context_needs_no_read_quorum() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_node_is_not_ok_to_stop_until_a_raised_n_val_has_given_its_keys_more_copies() {
     let mut cluster = Cluster::of_three();
     let n1 = cluster.http(0);

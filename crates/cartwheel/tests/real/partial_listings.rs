@@ -98,6 +98,7 @@ fn a_listing_without_a_majority_fails_unless_it_asks_for_less() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn commands_without_a_majority_fail_unless_they_allow_a_partial_result() {
     let mut cluster = Cluster::of_three();
     let file = cluster.nodes[2].dir().join("export.jsonl").display().to_string();

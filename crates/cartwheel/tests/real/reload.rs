@@ -31,6 +31,7 @@ fn a_reload_applies_the_log_level_and_the_limits_and_names_the_other_changes() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn an_invalid_file_fails_a_check_until_it_is_reloaded_again() {
     let cluster = Cluster::of_size(1, |_| String::new());
     let node = &cluster.nodes[0];

@@ -133,6 +133,7 @@ fn bring_back(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 #[cfg(target_os = "linux")]
 fn writes_that_only_a_dead_node_has_count_once() {
     let mut cluster = cluster(&["request_timeout_ms = 1500"]);

@@ -56,6 +56,7 @@ fn roll_back(cluster: &Cluster, file: &str, [since, until]: [&str; 2], status: i
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_bad_deploy_is_undone_and_good_writes_stay() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];

@@ -1,55 +1,55 @@
-//! Runs a node of release 0.1.4 beside nodes of this one. `ci/real/upgrade.sh` provides the binaries.
+//! Puts the handshake of release 0.1.5, which states no release, in the place of a member.
 
-use std::process::Command;
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::cluster::{Cluster, Node, command, wait_until_ok};
+use bytes::{BufMut, BytesMut};
+use cartwheel_link::frame::{self, Kind};
 
-const REFUSAL: &str = "n3 is too old: it runs a release before 0.1.5, and must be upgraded through 0.1.5";
+use crate::cluster::{Cluster, wait_until_ok};
 
-fn binary(variable: &str) -> Command {
-    command(std::env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
-}
-
-fn wait_until_status(node: &Node, what: &str, is_expected: impl Fn(&str) -> bool) {
-    wait_until_ok(what, || {
-        let output = node.cluster_command(&["status"]);
-        let is_expected = is_expected(&String::from_utf8_lossy(&output.stdout));
-        is_expected.then_some(()).ok_or(format!("{output:?}"))
-    });
-}
+const REFUSAL: &str = "n3 is too old: it runs a release before 0.2.0, and must be upgraded through 0.2.0";
+const MAGIC: &[u8] = b"\x89cwheel\n";
+/// The answer with which 0.1.5 accepts a caller: `version = 4`.
+const ANSWER: &[u8] = &[0x08, 0x04];
 
 #[test]
-#[ignore = "it needs the binaries of ci/real/upgrade.sh"]
-fn a_node_before_0_1_5_is_refused_until_it_is_upgraded() {
-    let mut cluster = Cluster::configured(3, |_| String::new());
-    for node in &mut cluster.nodes {
-        node.reconfigure("leave_wait_ms = 0\n", "");
-        node.spawn_with(binary("TOO_OLD_BINARY"));
-    }
-    cluster.wait_until_drained();
+fn a_node_before_0_2_0_is_refused_until_it_is_upgraded() {
+    let mut cluster = Cluster::of_size(3, |_| String::new());
+    assert!(cluster.nodes[2].terminate().success());
 
-    // The saved entries of these two are as old as that of n3.
-    let (upgraded, old) = cluster.nodes.split_at_mut(2);
-    for node in &mut *upgraded {
-        assert!(node.terminate().success());
-    }
-    upgraded.iter_mut().for_each(Node::spawn);
-    for node in &mut *upgraded {
-        node.wait_until_ready();
-        node.wait_until_logged(REFUSAL);
-        wait_until_status(node, "the status names n3", |status| status.contains(REFUSAL));
-    }
-    old[0].wait_until_logged(REFUSAL);
+    let address = cluster.nodes[2].peer;
+    let listener = TcpListener::bind(address).expect("the port of n3");
+    static IS_UPGRADED: AtomicBool = AtomicBool::new(false);
+    let old_node = std::thread::spawn(move || {
+        let mut answer = BytesMut::from(MAGIC);
+        frame::put(&mut answer, Kind::Whole, |out| out.put_slice(ANSWER));
+        for mut stream in listener.incoming().flatten() {
+            if IS_UPGRADED.load(Ordering::SeqCst) {
+                return;
+            }
+            _ = stream.write_all(&answer);
+            _ = stream.read_to_end(&mut Vec::new());
+        }
+    });
 
-    assert!(old[0].terminate().success());
-    old[0].spawn_with(binary("OLD_BINARY"));
+    let wait_for_status = |cluster: &Cluster, is_refused: bool| {
+        wait_until_ok("the status says whether n3 is refused", || {
+            let output = cluster.nodes[0].cluster_command(&["status"]);
+            let is_named = String::from_utf8_lossy(&output.stdout).contains(REFUSAL);
+            (is_named == is_refused)
+                .then_some(())
+                .ok_or(format!("{output:?}"))
+        });
+    };
+    cluster.nodes[0].wait_until_logged(REFUSAL);
+    wait_for_status(&cluster, true);
+
+    // The next attempt of a member to connect ends the thread.
+    IS_UPGRADED.store(true, Ordering::SeqCst);
+    old_node.join().expect("it has not panicked");
+    cluster.nodes[2].start();
     cluster.wait_until_drained();
-    for node in &cluster.nodes[..2] {
-        wait_until_status(node, "n3 is accepted", |status| status.contains("0.1.5 on n3"));
-        let log = node.log();
-        assert!(
-            !log.contains("n1 is too old") && !log.contains("n2 is too old"),
-            "{log}"
-        );
-    }
+    wait_for_status(&cluster, false);
 }

@@ -32,6 +32,7 @@ fn assert_exact(sizes: &Value) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn sizes_are_exact_also_with_a_member_down_and_a_sample_says_so() {
     let mut cluster = Cluster::of_size(4, |_| String::new());
     for number in 0..40 {

@@ -75,8 +75,6 @@ pub(crate) struct Env {
     pub hint_totals: HintTotals,
     pub cluster: Arc<Cluster>,
     pub cluster_digest: ClusterDigest,
-    /// Caches [`Cluster::drops_receipts`], which every reply needs.
-    pub drops_receipts: bool,
     /// The partitions of which this node is a home, but which it has not recovered since it lost its disk.
     pub recovering: BTreeSet<Partition>,
     /// Whether the store may have records without hints for keys of which this node is not a home. That
@@ -139,7 +137,6 @@ impl Env {
             renewed_hints: RenewedHints::default(),
             hint_totals,
             cluster_digest: cluster.digest(),
-            drops_receipts: cluster.drops_receipts(),
             cluster,
             recovering: BTreeSet::new(),
             may_lack_hints,
@@ -176,7 +173,6 @@ impl Env {
         });
 
         self.cluster_digest = cluster.digest();
-        self.drops_receipts = cluster.drops_receipts();
         self.cluster = Arc::new(cluster);
     }
 
@@ -490,11 +486,7 @@ impl Cx<'_> {
     }
 
     pub fn reply(&mut self, call: CallId, result: Result<Answer, ClientError>) {
-        let mut result = result.map(|answer| answer.expired(|| self.cluster_time().for_reads));
-        if self.env.drops_receipts {
-            // Clients compare the contexts of a deleted key byte by byte, so all nodes must give the same one.
-            result = result.map(Answer::without_receipts);
-        }
+        let result = result.map(|answer| answer.expired(|| self.cluster_time().for_reads));
         self.env.calls_with_timeout.remove(&call);
         self.out.push(Output::Reply(ClientReply { call, result }));
     }

@@ -320,11 +320,6 @@ impl Answer {
         self
     }
 
-    pub(crate) fn without_receipts(self) -> Self {
-        let seen = Some(Context(self.context().0.with_receipts(Default::default())));
-        Self { seen, ..self }
-    }
-
     /// Returns the operation that deletes exactly what this answer shows.
     pub fn delete(&self, options: WriteOptions) -> ClientOp {
         ClientOp::Put {

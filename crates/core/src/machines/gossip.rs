@@ -207,9 +207,6 @@ impl Gossip {
         }
 
         cx.env.cluster_digest = changed.digest();
-        if changed.members != cx.env.cluster.members {
-            cx.env.drops_receipts = changed.drops_receipts();
-        }
         let before = core::mem::replace(&mut cx.env.cluster, Arc::new(changed));
         let after = Arc::clone(&cx.env.cluster);
         self.on_changed(cx, &before, &after);

@@ -26,7 +26,7 @@ mod stop;
 pub(crate) mod store_copies;
 
 pub use self::cluster::{Cluster, ClusterDigest};
-pub use self::feature::Feature;
+pub(crate) use self::feature::Feature;
 pub use self::generation::{Callee, base_name, member_name, next_name};
 pub use self::member::{Contact, LastBoot, Member, MemberStatus, Progress, Share};
 pub use self::members::Members;

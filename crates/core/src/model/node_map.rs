@@ -60,7 +60,12 @@ impl<V> NodeMap<V> {
 
 impl<V> FromIterator<(NodeId, V)> for NodeMap<V> {
     fn from_iter<I: IntoIterator<Item = (NodeId, V)>>(entries: I) -> Self {
-        let mut entries = Vec::from_iter(entries);
+        Self::from(Vec::from_iter(entries))
+    }
+}
+
+impl<V> From<Vec<(NodeId, V)>> for NodeMap<V> {
+    fn from(mut entries: Vec<(NodeId, V)>) -> Self {
         entries.sort_by_key(|(node, _)| *node);
         entries.dedup_by_key(|(node, _)| *node);
         Self(entries)

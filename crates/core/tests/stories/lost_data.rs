@@ -232,6 +232,7 @@ fn members_of_an_earlier_release_cause_no_false_alarm() {
 
 /// Disks are lost at seeded moments of each other's recoveries, and of a join.
 #[test]
+#[ignore = "second tier: slow"]
 fn no_loss_goes_unreported() {
     let mut outcomes = BTreeSet::new();
     for seed in 0..12_u64 {

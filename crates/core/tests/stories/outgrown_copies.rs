@@ -206,6 +206,7 @@ impl Story {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn writes_on_a_copy_from_when_the_node_was_alone_survive_and_bring_nothing_back() {
     LONE.check();
     Story {
@@ -258,6 +259,7 @@ fn a_lone_founder_that_has_left_passes_on_its_writes() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn writes_on_a_copy_from_when_there_were_two_nodes_survive() {
     for n in [1, 2] {
         Story {
@@ -270,6 +272,7 @@ fn writes_on_a_copy_from_when_there_were_two_nodes_survive() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn writes_survive_that_a_stale_copy_and_a_former_member_have_acknowledged_together() {
     for returning in [&[1, 2], &[2, 1]] {
         Story {

@@ -125,6 +125,7 @@ fn two_stale_disks_rescue_what_they_accepted_while_the_complete_member_was_away(
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_stale_disk_does_not_take_the_writes_of_its_original_for_its_own() {
     for restarts in 0..2 {
         let mut cluster = cluster_that_reaps(3);
@@ -247,6 +248,7 @@ fn a_new_disk_spreads_nothing_that_it_has_fetched_from_a_stale_one() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn only_partitions_without_a_complete_home_are_rescued_whole() {
     // The homes of both keys are n1, n2 and n3. All other partitions have a home on n4 or n5.
     for (stale, expected) in [(&[1, 2, 4][..], vec![]), (&[1, 2, 3], vec!["milk"])] {

@@ -227,6 +227,7 @@ fn values_expire_on_time() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn no_single_fault_lets_a_retry_undo_another_clients_delete() {
     for story in [RETRY, RETRIED_INCREMENT, RETRIED_ADD] {
         let report = search(story, Placement::EveryStep, 1);
@@ -241,6 +242,7 @@ fn first_failure(story: Story) -> Option<(Verdict, usize)> {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn one_fault_brings_a_removed_element_back_if_attempts_have_no_numbers() {
     let story = Story {
         has_numbered_attempts: false,

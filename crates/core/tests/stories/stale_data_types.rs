@@ -96,6 +96,7 @@ impl Story {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn one_snapshot_revives_nothing_however_often_its_node_restarts() {
     for restarts in 0..2 {
         for mut story in Story::each() {
@@ -113,6 +114,7 @@ fn one_snapshot_revives_nothing_however_often_its_node_restarts() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn two_snapshots_of_different_ages_revive_nothing() {
     for [older, newer] in [[1, 2], [2, 1]] {
         for mut story in Story::each() {
@@ -130,6 +132,7 @@ fn two_snapshots_of_different_ages_revive_nothing() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_new_disk_revives_nothing_that_it_has_fetched_from_a_snapshot() {
     for [stale, new] in [[1, 2], [2, 1]] {
         for mut story in Story::each() {
@@ -149,6 +152,7 @@ fn a_new_disk_revives_nothing_that_it_has_fetched_from_a_snapshot() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_value_that_was_created_again_keeps_its_new_content() {
     for mut story in Story::each() {
         let copy = story.cluster.copy_disk(1);
@@ -161,6 +165,7 @@ fn a_value_that_was_created_again_keeps_its_new_content() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_value_that_was_never_deleted_keeps_everything() {
     for mut story in Story::each() {
         let copies = vec![story.cluster.copy_disk(1), story.cluster.copy_disk(2)];

@@ -75,27 +75,49 @@ fn is_local(ip: IpAddr) -> bool {
 
 #[cfg(target_os = "linux")]
 mod system {
-    use std::collections::BTreeSet;
-    use std::net::SocketAddr;
+    use std::fs;
+    use std::net::{IpAddr, SocketAddr};
+    use std::path::{Path, PathBuf};
     use std::time::Duration;
 
-    use procfs::net::{TcpState, tcp, tcp6};
-    use procfs::process::{FDTarget, Process, all_processes};
-
     pub fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
-        let sockets = tcp().into_iter().chain(tcp6()).flatten().filter(|socket| {
-            socket.state == TcpState::Listen
-                && addresses
-                    .iter()
-                    .any(|address| accepts(socket.local_address, *address))
-        });
-        let inodes: BTreeSet<u64> = sockets.map(|socket| socket.inode).collect();
+        let tables =
+            ["tcp", "tcp6"].map(|name| fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default());
+        let mut sockets = Vec::new();
+        for (bound, inode) in tables.concat().lines().filter_map(listener) {
+            if addresses.iter().any(|address| accepts(bound, *address)) {
+                sockets.push(PathBuf::from(format!("socket:[{inode}]")));
+            }
+        }
 
-        let processes = all_processes().into_iter().flatten().flatten();
-        processes
-            .filter(|process| has_socket(process, &inodes))
-            .map(|process| process.pid())
+        entries(Path::new("/proc"))
+            .filter(|process| has_socket(process, &sockets))
+            .filter_map(|process| process.file_name()?.to_str()?.parse().ok())
             .collect()
+    }
+
+    /// Returns the address and the inode in a line of /proc/net/tcp, if its socket is listening.
+    fn listener(line: &str) -> Option<(SocketAddr, &str)> {
+        let [_, local, _, "0A", _, _, _, _, _, inode, ..] = Vec::from_iter(line.split_whitespace())[..]
+        else {
+            return None;
+        };
+
+        // The address consists of 32-bit words in the machine's byte order.
+        let (words, port) = local.split_once(':')?;
+        let mut bytes = Vec::new();
+        for start in (0..words.len()).step_by(8) {
+            bytes.extend(
+                u32::from_str_radix(words.get(start..start + 8)?, 16)
+                    .ok()?
+                    .to_ne_bytes(),
+            );
+        }
+        let ip = match <[u8; 4]>::try_from(bytes) {
+            Ok(bytes) => IpAddr::from(bytes),
+            Err(bytes) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
+        };
+        Some((SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?), inode))
     }
 
     fn accepts(bound: SocketAddr, wanted: SocketAddr) -> bool {
@@ -103,16 +125,24 @@ mod system {
         bound.port() == wanted.port() && (ip == wanted.ip().to_canonical() || ip.is_unspecified())
     }
 
-    fn has_socket(process: &Process, inodes: &BTreeSet<u64>) -> bool {
-        let mut files = process.fd().into_iter().flatten().flatten();
-        files.any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
+    fn has_socket(process: &Path, sockets: &[PathBuf]) -> bool {
+        entries(&process.join("fd"))
+            .any(|file| file.read_link().is_ok_and(|target| sockets.contains(&target)))
+    }
+
+    fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+        entries.map(|entry| entry.path())
     }
 
     pub fn cpu_time(pid: i32) -> Option<Duration> {
-        let stat = Process::new(pid).ok()?.stat().ok()?;
-        Some(Duration::from_secs_f64(
-            (stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64,
-        ))
+        // The process's name, in parentheses, can contain anything. The 12th and 13th fields after it are the times.
+        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
+        let ticks: u64 = times.map(|ticks| ticks.parse::<u64>().ok()).sum::<Option<_>>()?;
+        let ticks_per_second = rustix::param::clock_ticks_per_second();
+        Some(Duration::from_secs_f64(ticks as f64 / ticks_per_second as f64))
     }
 }
 
@@ -138,12 +168,14 @@ mod tests {
 
     #[test]
     fn a_process_is_found_by_its_listening_address() {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = listener.local_addr().expect("an address");
-        let own = std::process::id() as i32;
-        assert_eq!(listening_at(&[address]), [own]);
-        drop(listener);
-        assert!(listening_at(&[address]).is_empty());
+        for bound in ["127.0.0.1:0", "0.0.0.0:0", "[::ffff:127.0.0.1]:0"] {
+            let listener = TcpListener::bind(bound).expect("a port");
+            let port = listener.local_addr().expect("an address").port();
+            let address = SocketAddr::from(([127, 0, 0, 1], port));
+            assert_eq!(listening_at(&[address]), [std::process::id() as i32], "{bound}");
+            drop(listener);
+            assert!(listening_at(&[address]).is_empty());
+        }
     }
 
     #[test]

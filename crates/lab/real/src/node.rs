@@ -1,6 +1,5 @@
 //! A node's files and process.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -50,8 +49,6 @@ pub struct Node {
     /// The ID of the [`ProcessGroup`](crate::ProcessGroup) that all nodes share.
     process_group: i32,
     child: Option<Child>,
-    /// [`settings::knows_insecure`] by binary, so that asking does not delay a restart.
-    knows_insecure: BTreeMap<PathBuf, bool>,
 }
 
 impl Node {
@@ -81,7 +78,6 @@ impl Node {
             machine,
             process_group,
             child: None,
-            knows_insecure: BTreeMap::new(),
         };
 
         if machine.small_disk {
@@ -145,7 +141,7 @@ impl Node {
         Ok(())
     }
 
-    fn serve_command(&mut self, binary: &Path) -> Command {
+    fn serve_command(&self, binary: &Path) -> Command {
         let mut command = match &self.namespace {
             Some(namespace) => {
                 let mut command = Command::new("ip");
@@ -159,10 +155,8 @@ impl Node {
             .arg(self.dir.join("node.toml"))
             .process_group(self.process_group);
         if self.namespace.is_some() {
-            let ask = || settings::knows_insecure(binary, &self.dir.join("node.toml"));
-            if *self.knows_insecure.entry(binary.to_owned()).or_insert_with(ask) {
-                command.envs([settings::INSECURE]);
-            }
+            // The node serves other namespaces without users and TLS.
+            command.env("CARTWHEEL_SET_INSECURE", "true");
         }
         if self.machine.clock_ms.is_some() {
             command

@@ -6,7 +6,6 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
 use std::{fs, io};
 
 use cartwheel_core::id::NodeId;
@@ -21,8 +20,8 @@ use crate::support::NODES_MAX;
 /// A node's client and peer addresses.
 type Addresses = (SocketAddr, SocketAddr);
 
-/// Writes only the settings that differ from the defaults of this release, because 0.1.5 does not know all of
-/// the others.
+/// Writes only the settings that differ from the defaults of this release, because the release before it
+/// may not know the others.
 pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
     const ALWAYS: [&str; 6] = ["cluster", "node", "data", "http", "peer", "member"];
     let ConfigFile {
@@ -39,16 +38,6 @@ pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
     let mut settings = table(config)?;
     settings.retain(|name, value| ALWAYS.contains(&name) || defaults.get(name) != Some(value));
     fs::write(path, settings.to_string())
-}
-
-/// The variable that lets a node serve other namespaces without users and TLS.
-pub const INSECURE: (&str, &str) = ("CARTWHEEL_SET_INSECURE", "true");
-
-/// Returns whether `binary` has the setting [`INSECURE`]. Release 0.1.5 lacks it, and serves anybody.
-pub fn knows_insecure(binary: &Path, config: &Path) -> bool {
-    let mut show = Command::new(binary);
-    show.args(["config", "show"]).arg(config).envs([INSECURE]);
-    show.output().is_ok_and(|output| output.status.success())
 }
 
 pub fn can_members_change(scenario: &ScenarioFile) -> bool {

@@ -587,7 +587,7 @@ mod tests {
         assert!(!settings.file.is_founder());
         assert_eq!(
             settings.core.contact.address,
-            "peer=127.0.0.1:9099,http=127.0.0.1:9098,n=ring"
+            "peer=127.0.0.1:9099,http=127.0.0.1:9098"
         );
         assert_eq!(settings.core.founders, [NodeId::from_name("n1")]);
     }

@@ -13,7 +13,6 @@ pub(crate) mod inquiry;
 pub(crate) mod listener;
 mod namesakes;
 pub(crate) mod outgoing;
-pub(crate) mod releases;
 mod roster;
 pub(crate) mod saved_cluster;
 mod timeouts;
@@ -208,13 +207,9 @@ impl Peers {
     /// Disconnects from a member that has left or been removed. If that node reconnects, it is told its
     /// status.
     pub fn on_status(&self, node: NodeId, status: MemberStatus) {
-        if status.is_gone() {
-            self.disconnect(node);
-        }
-    }
-
-    pub fn disconnect(&self, node: NodeId) {
-        if let Some(link) = self.links.get(&node) {
+        if status.is_gone()
+            && let Some(link) = self.links.get(&node)
+        {
             link.peer.disconnect();
         }
     }

@@ -374,7 +374,6 @@ impl Server {
                 );
             }
             PeerInput::Stopping { node } => self.peers.on_stopping(node),
-            PeerInput::TooOld { node } => self.peers.disconnect(node),
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => {
                 let ping = Message::Liveness(LivenessMessage::Ping);

@@ -1,10 +1,10 @@
 //! Work on several threads.
 
+use std::panic::resume_unwind;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
-use rayon::ThreadPoolBuilder;
-use rayon::iter::{ParallelBridge, ParallelIterator};
+use parking_lot::Mutex;
 
 /// Calls `work` for each of `items` on up to `threads` threads, and returns the results in the same order.
 ///
@@ -20,16 +20,16 @@ pub fn map<I: Send, T: Send>(
         return items.map(work).collect();
     }
 
-    let pool = ThreadPoolBuilder::new()
-        .num_threads(threads)
-        .build()
-        .expect("threads can be started");
-    let mut results: Vec<_> = pool.install(|| {
-        items
-            .enumerate()
-            .par_bridge()
-            .map(|(index, item)| (index, work(item)))
-            .collect()
+    let items = Mutex::new(items.enumerate().fuse());
+    let next = || items.lock().next();
+    let work_on_all = || Vec::from_iter(std::iter::from_fn(next).map(|(index, item)| (index, work(item))));
+
+    let mut results = Vec::new();
+    std::thread::scope(|scope| {
+        let workers = Vec::from_iter((0..threads).map(|_| scope.spawn(work_on_all)));
+        for worker in workers {
+            results.extend(worker.join().unwrap_or_else(|panic| resume_unwind(panic)));
+        }
     });
 
     results.sort_unstable_by_key(|(index, _)| *index);

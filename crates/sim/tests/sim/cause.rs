@@ -549,6 +549,7 @@ fn a_chain_without_a_rule_shows_the_options_and_replies_of_its_request() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_chain_without_a_rule_shows_the_last_stop_of_its_node() {
     let chain = chain_without_rule(&planted("fallback-asleep-after-restart"));
     assert!(chain.contains("had last stopped at"), "{chain}");

@@ -4,6 +4,7 @@ use cartwheel_sim::{ScenarioFile, swarm};
 
 /// Text from a scenario must not be able to open or close an HTML element.
 #[test]
+#[ignore = "second tier: slow"]
 fn text_from_a_scenario_is_escaped() {
     let hostile = "</script><!-- <script>alert(1)</script> {{DATA}}";
     let scenario = ScenarioFile {

@@ -29,46 +29,13 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     found
 }
 
+/// `ci/sim/each-scenario.sh` runs them.
 #[test]
-fn every_file_is_valid_and_the_short_ones_meet_their_expectations() {
-    let mut runs = 0;
-    for file in files(&directory()) {
-        let scenario = load_file(&file);
-        // These folders have short runs under a heavy load.
-        let is_busy = ["claims", "sweeps", "tests/large"]
-            .iter()
-            .any(|name| file.starts_with(directory().join(name)));
-        if scenario.duration.ns() <= 5_000_000_000 && !is_busy {
-            let report = scenario.run(scenario.seed.unwrap_or(1));
-            assert!(report.expectations_hold, "{}:\n{report}", file.display());
-            runs += 1;
-        }
-    }
-    assert!(runs > 40, "{runs}");
-}
-
-#[test]
-fn the_cart_of_the_readme_loses_no_write() {
-    let report = load_file(&directory().join("shopping-cart.toml")).run(42);
-    assert!(report.expectations_hold && report.acked_writes > 0, "{report}");
-}
-
-#[test]
-#[ignore = "second tier: slow"]
-fn every_file_holds_what_it_expects() {
+fn every_file_is_valid() {
     let files = files(&directory());
-    assert!(files.len() >= 2, "too few scenario files: {files:?}");
+    assert!(files.len() > 40, "{files:?}");
     for file in files {
-        let scenario = load_file(&file);
-        // `ci/sim/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers
-        // run them by hand.
-        if !file
-            .parent()
-            .is_some_and(|directory| directory.ends_with("large"))
-        {
-            let report = scenario.run(42);
-            assert!(report.expectations_hold, "{}:\n{report}", file.display());
-        }
+        load_file(&file);
     }
 }
 

@@ -97,6 +97,7 @@ fn a_cluster_without_fallbacks_keeps_its_homes() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_passing_run_is_not_shrunk() {
     assert!(swarm::scenario(1).shrink_failure(1, &|| true).is_none());
 }
@@ -145,6 +146,7 @@ fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_shrunk_file_has_the_original_key_and_only_the_settings_that_it_needs() {
     let needless = [
         "cluster.suspect_after = 4",

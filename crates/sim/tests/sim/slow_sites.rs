@@ -19,12 +19,14 @@ fn run_with_slow_node(factor: u32, carts: u32) -> Report {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn puts_avoid_a_node_that_is_five_times_slower() {
     let p99_us = run_with_slow_node(5, 2_000).puts.latency.p99_us;
     assert!(p99_us < 2 * 70_000, "{p99_us}");
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_stand_in_adds_few_actors_to_a_busy_key() {
     let entries = run_with_slow_node(10, 3).measurements.clock_entries_max;
     // Three homes, and one stand-in with two actors. One more allows for concurrent puts.

@@ -26,29 +26,16 @@ fn scenarios(directory: &str) -> Vec<(PathBuf, ScenarioFile)> {
     files.into_iter().map(load).collect()
 }
 
-fn check_expectations(directory: &str) {
-    for (file, scenario) in scenarios(directory) {
+#[test]
+#[ignore = "for `just mutants`: the gates run these files with ci/sim/each-scenario.sh"]
+fn scripted_scenarios_meet_their_expectations() {
+    for (file, scenario) in ["faults", "membership", "regressions"]
+        .into_iter()
+        .flat_map(scenarios)
+    {
         let report = scenario.run(scenario.seed.unwrap_or(1));
         assert!(report.expectations_hold, "{}:\n{report}", file.display());
     }
-}
-
-#[test]
-#[ignore = "second tier: slow"]
-fn the_cluster_survives_faults() {
-    check_expectations("faults");
-}
-
-#[test]
-#[ignore = "second tier: slow"]
-fn the_cluster_survives_membership_changes() {
-    check_expectations("membership");
-}
-
-#[test]
-#[ignore = "second tier: slow"]
-fn fixed_bugs_do_not_return() {
-    check_expectations("regressions");
 }
 
 #[test]
@@ -90,6 +77,7 @@ const COUNTERS_REQUIRED: [Counter; 13] = [
 ];
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_few_seeds_of_the_swarm_are_green_and_use_all_mechanisms() {
     let short = |seed| {
         let scenario = swarm::scenario(seed);

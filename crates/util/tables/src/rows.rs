@@ -46,7 +46,7 @@ pub struct Rows {
 
 enum Source {
     Csv(Box<csv_file::Reader>),
-    Parquet(Box<parquet_file::Reader>),
+    Parquet(Box<dyn parquet_file::Reader>),
 }
 
 impl Rows {
@@ -64,7 +64,7 @@ impl Rows {
     pub fn names(&self) -> &[String] {
         match &self.source {
             Source::Csv(csv) => &csv.names,
-            Source::Parquet(parquet) => &parquet.names,
+            Source::Parquet(parquet) => parquet.names(),
         }
     }
 
@@ -124,7 +124,7 @@ impl Rows {
     pub fn advance(&mut self) -> Result<bool, String> {
         let advanced = match &mut self.source {
             Source::Csv(csv) => csv.advance(),
-            Source::Parquet(parquet) => parquet.advance().map_err(|error| error.to_string()),
+            Source::Parquet(parquet) => parquet.advance(),
         };
         advanced.map_err(|error| format!("{}: {error}", self.place().within(&self.path)))
     }
@@ -147,7 +147,7 @@ impl Rows {
     pub fn place(&self) -> Place {
         match &self.source {
             Source::Csv(csv) => Place::Line(csv.line),
-            Source::Parquet(parquet) => Place::Row(parquet.row),
+            Source::Parquet(parquet) => Place::Row(parquet.row()),
         }
     }
 
@@ -181,7 +181,7 @@ impl Source {
 
         let extension = path.extension().unwrap_or_default();
         if signature::is_parquet(&start) || extension.eq_ignore_ascii_case("parquet") {
-            Ok(Self::Parquet(Box::new(parquet_file::Reader::new(file)?)))
+            Ok(Self::Parquet((parquet_file::library()?.open)(file)?))
         } else {
             Ok(Self::Csv(Box::new(csv_file::Reader::open(path, is_expected)?)))
         }

@@ -6,14 +6,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::files::cannot_write;
+use cartwheel_cli::output::{counted, shell_path};
 use cartwheel_core::Quorum;
 use cartwheel_store::{Store, replace_file, size_of_tree};
 use serde::{Deserialize, Serialize};
 
 use super::{Redundancy, member_folder};
 use crate::common::duration::{date, now_ms};
-use crate::common::files::cannot_write;
-use crate::common::output::{counted, shell_path};
 
 pub const MANIFEST: &str = "backup.json";
 /// In format 1, each member has an engine instead of layers.

@@ -2,17 +2,15 @@
 //! that lines take effect in order, and none is sent after a refusal.
 
 use std::collections::{HashSet, VecDeque};
-use std::hash::BuildHasher;
 
 use anyhow::{Error, Result, anyhow};
 use cartwheel_bulk::json::{encode_import, encode_replace};
+use cartwheel_cli::output::counted;
 use cartwheel_node::data::{ImportOutcome, ImportRequest, KeyLine, ReplaceOutcome, ReplaceRequest};
-use http::StatusCode;
 use tokio::task::JoinHandle;
 
 use super::{File, Import, Stop};
 use crate::common::client::Repeatable;
-use crate::common::output::counted;
 
 /// Where in the file a key is from.
 pub struct Origin {
@@ -47,10 +45,10 @@ impl Import<'_> {
 
         let mut keys = Keys::from(std::mem::take(&mut self.batch));
         while !keys.is_empty() {
-            let size = if self.may_repeat_keys {
-                keys.len()
-            } else {
+            let size = if self.args.rollback {
                 distinct_prefix(&keys)
+            } else {
+                keys.len()
             };
             let request = self.encode(keys.drain(..size).collect());
             self.finish_batch().await?;
@@ -60,14 +58,13 @@ impl Import<'_> {
     }
 
     fn encode(&self, keys: Keys) -> Request {
-        let repeats_keys = distinct_prefix(&keys) < keys.len();
         let (origins, lines): (Vec<Origin>, Vec<KeyLine>) = keys.into_iter().unzip();
         let undelete = self.args.undelete;
         let (route, body, lines) = if self.summary.replacing.is_none() {
             let request = ImportRequest {
                 lines,
                 undelete,
-                repeats_keys,
+                ..ImportRequest::default()
             };
             ("import?expired=true", encode_import(&request), request.lines)
         } else {
@@ -77,9 +74,9 @@ impl Import<'_> {
                 window: self.args.window(),
                 undelete,
                 dry_run: self.args.dry_run,
-                nonce: self.hasher.hash_one(origins[0].line),
                 keep_both: self.args.keep_both,
                 has_details: matches!(&self.file, File::Plain(reader) if reader.has_details),
+                ..ReplaceRequest::default()
             };
             let route = if request.plain {
                 "replace?plain=true"
@@ -110,9 +107,6 @@ impl Import<'_> {
         let mut rest = self.count_outcomes(sent).await?;
         let mut size = 1;
         while !rest.is_empty() {
-            if !self.may_repeat_keys {
-                size = distinct_prefix(rest.iter().take(size));
-            }
             let part = rest.drain(..size.min(rest.len())).collect();
             let mut unanswered = self.count_outcomes(self.send(self.encode(part))).await?;
             size = if unanswered.is_empty() { 2 * size } else { 1 };
@@ -134,11 +128,6 @@ impl Import<'_> {
             response,
             was_repeated,
         } = response.await.map_err(Error::from)?.map_err(stopped)?;
-
-        if response.status() == StatusCode::BAD_REQUEST && distinct_prefix(&keys) < keys.len() {
-            self.may_repeat_keys = false;
-            return Ok(keys);
-        }
 
         let unchanged_before = self.summary.unchanged;
         let counted = if self.summary.replacing.is_none() {
@@ -184,9 +173,9 @@ impl Import<'_> {
 }
 
 /// Returns the number of `keys` before the first one that is repeated.
-fn distinct_prefix<'a>(keys: impl IntoIterator<Item = &'a (Origin, KeyLine)>) -> usize {
+fn distinct_prefix(keys: &Keys) -> usize {
     let mut seen = HashSet::new();
-    keys.into_iter()
+    keys.iter()
         .take_while(|(_, line)| seen.insert([&line.bucket_type, &line.bucket, &line.key]))
         .count()
 }

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, ensure};
 use cartwheel_bulk::input::is_standard_stream;
+use cartwheel_cli::files::{Readers, cannot_write, open_in_place, protect_input};
+use cartwheel_cli::output::counted;
 
 use super::batch::Origin;
 use super::{Import, Stop};
-use crate::common::files::{Readers, cannot_write, open_in_place, protect_input};
-use crate::common::output::counted;
 
 /// Reasons can name keys, so there can be as many as rows.
 const REASONS_MAX: usize = 20;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
+use cartwheel_cli::output::counted;
+use cartwheel_cli::table::Table;
 use cartwheel_node::data::{ImportOutcome, KeyLine, ReplaceOutcome, UserBytes};
 use serde::{Serialize, Serializer};
 
 use super::users::CopiedUsers;
 use super::window::Period;
-use crate::common::output::counted;
-use crate::common::table::Table;
 use crate::data::names::{Bucket, bucket_name};
 
 /// The counts that a rollback has for each bucket.

@@ -1,13 +1,13 @@
 //! Adds the users of a backup to a cluster.
 
 use anyhow::{Result, bail};
+use cartwheel_cli::output::counted;
 use cartwheel_core::membership::Metadata;
 use cartwheel_node::{SecurityChange, SecurityCopy, SecurityReport};
 use serde::Serialize;
 
 use super::summary::Summary;
 use crate::common::client::Client;
-use crate::common::output::counted;
 
 const ROUTE: &str = "/cartwheel/security";
 

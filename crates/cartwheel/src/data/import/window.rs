@@ -1,11 +1,11 @@
 //! Places versions and files in time, relative to the window of a rollback. This module has no side effects.
 
+use cartwheel_cli::output::counted;
 use cartwheel_core::version::Siblings;
 use cartwheel_node::data::Window;
 use serde::Serialize;
 
 use crate::common::duration::date;
-use crate::common::output::counted;
 use crate::data::export_file::Times;
 
 /// When the versions of a key were written.

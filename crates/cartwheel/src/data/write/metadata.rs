@@ -114,13 +114,7 @@ impl Metadata {
 }
 
 fn expiry_us(headers: &HeaderMap) -> Option<u64> {
-    if let Some(exact) = header(headers, "x-cartwheel-expires-at") {
-        return exact.parse().ok();
-    }
-
-    // Nodes before 0.2.0 send only whole seconds. The end of that second is never too early.
-    let date = chrono::DateTime::parse_from_rfc2822(header(headers, "x-cartwheel-expires")?).ok()?;
-    u64::try_from(date.timestamp_micros() + 999_999).ok()
+    header(headers, "x-cartwheel-expires-at")?.parse().ok()
 }
 
 fn describe(header: &str) -> String {

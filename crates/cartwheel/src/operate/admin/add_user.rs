@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cartwheel_cli::output::{print_progress, print_refusal, report_bad_input};
 use cartwheel_node::{Grant, Role, SecurityRequest};
 
 use super::arguments;
 use super::security::{Force, UserArgs};
 use crate::common::client::Client;
-use crate::common::output::{print_progress, print_refusal, report_bad_input};
 
 #[derive(clap::Args)]
 #[group(skip)]

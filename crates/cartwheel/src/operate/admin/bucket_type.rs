@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use cartwheel_cli::output::{print_line, print_refusal, print_success, warn};
 use cartwheel_node::data::UserBytes;
 use cartwheel_node::{TypeReport, TypeRequest, describe_ignored_props};
 use cartwheel_riak::props::ignored::check_beside_props;
@@ -11,7 +12,6 @@ use serde_json::{Map, Value};
 
 use super::erlang::term;
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_refusal, print_success, warn};
 use crate::common::survey::members;
 
 #[derive(clap::Subcommand)]

@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use cartwheel_cli::output::{print_line, print_success};
 use cartwheel_node::{AdminAnswer, ChangeKind, ChangeReport, CommitRequest};
 use serde_json::{Map, Value};
 
 use super::erlang::term;
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_success};
 use crate::operate::cluster::{print_staged, stage, status};
 
 #[derive(clap::Subcommand)]

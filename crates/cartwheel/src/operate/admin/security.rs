@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cartwheel_cli::output::{print_line, print_progress, print_refusal, report_bad_input, warn};
 use cartwheel_node::{ClusterReport, Role, SecurityChange, SecurityReport, SecurityRequest};
 
 use self::tables::{grants, group_table, revocation_table, source_table, user_table, with_name};
 use super::{add_user, arguments};
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input, warn};
 
 const ROUTE: &str = "/cartwheel/security";
 

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Error, Result, anyhow, bail};
+use cartwheel_cli::output::{print_progress, spinner, warn};
+use cartwheel_cli::table::Table;
 use cartwheel_node::backups::{NodeBackup, PruneRequest};
 use cartwheel_store::size_of_tree;
 use indicatif::HumanBytes;
@@ -14,9 +16,7 @@ use super::retention::{self, obsolete, successors};
 use crate::common::backup_folder::{self, MANIFEST, Manifest, State};
 use crate::common::client::Client;
 use crate::common::duration::{age, date};
-use crate::common::output::{print_progress, spinner, warn};
 use crate::common::survey::{NodeSurvey, members};
-use crate::common::table::Table;
 
 /// Generous, because a node first verifies a backup that it keeps.
 const PRUNE_TIMEOUT: Duration = Duration::from_hours(6);

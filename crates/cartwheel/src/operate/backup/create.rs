@@ -15,6 +15,8 @@ use std::process::ExitCode;
 
 use anyhow::{Error, Result, anyhow, bail};
 use bytesize::ByteSize;
+use cartwheel_cli::files::keep_new_files_private;
+use cartwheel_cli::output::{CommandResult, counted, print_error, print_line, report_failure, to_json, warn};
 use cartwheel_node::backups::RecordRequest;
 use cartwheel_store::unshared_bytes;
 use indicatif::HumanBytes;
@@ -29,8 +31,6 @@ use crate::common::access::Connected;
 use crate::common::backup_folder::{Copied, State};
 use crate::common::client::runtime;
 use crate::common::duration::now_ms;
-use crate::common::files::keep_new_files_private;
-use crate::common::output::{CommandResult, counted, print_error, print_line, report_failure, to_json, warn};
 
 const INTERRUPTIONS_MAX: usize = 20;
 

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::output::{CommandResult, counted, print_success, report_failure, spinner};
 use cartwheel_store::{Store, VerifiedBackup};
 
 use crate::common::backup_folder::{Manifest, member_folder, node_backups};
-use crate::common::output::{CommandResult, counted, print_success, report_failure, spinner};
 
 pub fn run(backup: &Path) -> CommandResult {
     if !backup.is_dir() {

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::output::{counted, print_progress};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, SanType,
 };
 
 use super::verify::Verifier;
-use crate::common::output::{counted, print_progress};
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 /// Certificates are backdated by this much, because other machines' clocks may be behind.

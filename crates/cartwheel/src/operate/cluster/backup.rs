@@ -4,15 +4,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use cartwheel_cli::output::{
+    counted, print_line, print_progress, print_result, report_failure, spinner, to_json,
+};
 use cartwheel_node::backups;
 use cartwheel_node::{BackupReport, BackupRequest};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::common::client::Client;
-use crate::common::output::{
-    counted, print_line, print_progress, print_result, report_failure, spinner, to_json,
-};
 use crate::common::survey::{NodeSurvey, members};
 
 /// Generous, because the node reads its whole disk.

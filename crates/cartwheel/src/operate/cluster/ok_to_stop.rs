@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
+use cartwheel_cli::output::{counted, print_json_or, print_progress, success_if};
 use cartwheel_core::membership::{MemberCondition, StopCheck, member_name};
 use cartwheel_node::{HealthReport, MemberReport, Report, RingPhase};
 use http::Method;
@@ -13,7 +14,6 @@ use serde::Serialize;
 use crate::common::advice::next_command;
 use crate::common::client::Client;
 use crate::common::duration::seconds;
-use crate::common::output::{counted, print_json_or, print_progress, success_if};
 use crate::common::survey::{NodeSurvey, Survey, active_members, survey};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

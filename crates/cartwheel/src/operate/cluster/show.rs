@@ -1,5 +1,7 @@
 //! The text that the `cartwheel cluster` commands print.
 
+use cartwheel_cli::output::{counted, quoted};
+use cartwheel_cli::table::Table;
 use cartwheel_node::{
     AdminAnswer, ChangeKind, ChangeReport, ClusterReport, PlanReport, ReloadReport, Report, RingPhase,
     RingReport, TransferReport, notes,
@@ -9,9 +11,7 @@ use console::{Alignment, measure_text_width, pad_str};
 use super::space;
 use super::status::{ClusterStatus, address_cell};
 use crate::common::advice::next_command;
-use crate::common::output::{counted, quoted};
 use crate::common::survey::{NodeSurvey, Survey, active_members};
-use crate::common::table::Table;
 
 const OWNERS_PER_LINE: usize = 8;
 

@@ -1,9 +1,8 @@
 //! Display of the disk space that a ring change needs on each node.
 
+use cartwheel_cli::table::Table;
 use cartwheel_node::capacity::{Fit, SpaceReport};
 use indicatif::HumanBytes;
-
-use crate::common::table::Table;
 
 pub const UNKNOWN: &str = "unknown";
 

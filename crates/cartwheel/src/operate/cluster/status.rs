@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cartwheel_cli::output::print_result;
 use cartwheel_node::backups::LastBackups;
 use cartwheel_node::{ClusterReport, MemberHealth, MemberNotes, MemberReport, notes};
 use serde::Serialize;
@@ -11,7 +12,6 @@ use serde::Serialize;
 use super::show;
 use crate::common::client::Client;
 use crate::common::duration::age;
-use crate::common::output::print_result;
 
 #[derive(Serialize)]
 pub struct ClusterStatus {

@@ -7,6 +7,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use cartwheel_cli::output::{counted, print_progress, print_result, progress_bar};
+use cartwheel_cli::table::Table;
 use cartwheel_core::UNLIMITED_RATE;
 use cartwheel_node::capacity::{Fit, SpaceReport};
 use cartwheel_node::{MemberReport, MemberState, RingPhase, waits};
@@ -16,9 +18,7 @@ use serde::Serialize;
 use self::progress::{Progress, Rates};
 use super::{show, space};
 use crate::common::client::Client;
-use crate::common::output::{counted, print_progress, print_result, progress_bar};
 use crate::common::survey::{NodeSurvey, Survey, active_members, survey};
-use crate::common::table::Table;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval over which rates are measured without `--watch`.

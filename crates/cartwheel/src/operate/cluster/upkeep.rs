@@ -3,11 +3,11 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cartwheel_cli::output::{counted, print_json_or, print_result, progress_bar, success_if};
 use indicatif::HumanBytes;
 
 use crate::common::advice::next_command;
 use crate::common::client::Client;
-use crate::common::output::{counted, print_json_or, print_result, progress_bar, success_if};
 use crate::common::passes::{MemberCompaction, Pass, compact_members, compact_node, compacted, run};
 use crate::common::survey::members;
 

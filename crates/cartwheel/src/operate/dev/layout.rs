@@ -6,13 +6,13 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result, anyhow, bail};
+use cartwheel_cli::output::counted;
 use cartwheel_core::membership::FOUNDERS_MIN;
 use cartwheel_node::ConfigFile;
 use cartwheel_store::Store;
 
 use super::node::{Node, config_path, load};
 use super::tls;
-use crate::common::output::counted;
 
 const HTTP_PORT_DEFAULT: u16 = 8098;
 const NODES_DEFAULT: u16 = 3;

@@ -5,14 +5,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow};
+use cartwheel_cli::files;
+use cartwheel_cli::files::Readers;
+use cartwheel_cli::output::quoted;
 use cartwheel_core::membership::FOUNDERS_MIN;
 use cartwheel_node::{
     ClientTls, ConfigFile, FlightValues, Member, PeerTls, Settings, create_private_directory,
 };
-
-use crate::common::files;
-use crate::common::files::Readers;
-use crate::common::output::quoted;
 
 const PORT_STEP: u16 = 10;
 /// How far a node's protocol buffers port is below its HTTP port. As in Riak, the defaults are 8087 and 8098.

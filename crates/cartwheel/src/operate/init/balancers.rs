@@ -6,12 +6,12 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use cartwheel_cli::output::{shell_path, warn};
 
 use super::changes::Changes;
 use super::host::Host;
 use super::nodes::{self, Node};
 use super::{certificates, read, server_lines};
-use crate::common::output::{shell_path, warn};
 
 /// The name of a balancer's copy of `ca.pem`.
 pub const CA_FILE: &str = "cartwheel-ca.pem";

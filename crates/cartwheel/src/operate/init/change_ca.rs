@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
+use cartwheel_cli::output::shell_path;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
@@ -15,7 +16,6 @@ use super::certificates::{self, CA, CA_KEY, Signer};
 use super::changes::Changes;
 use super::nodes::{self, Node};
 use super::{next_steps, probe, read};
-use crate::common::output::shell_path;
 use crate::operate::cert::{AUTHORITY_DAYS, Authority, Pair};
 
 const OLD: &str = "ca/old.pem";

@@ -5,10 +5,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
+use cartwheel_cli::files::{cannot_write, directory};
 
 use crate::common::backup_folder::lock;
 use crate::common::duration::{date, now_ms};
-use crate::common::files::{cannot_write, directory};
 use crate::operate::cert::Pair;
 
 /// The folder that receives outdated files, below the time of the change.
@@ -106,7 +106,7 @@ fn write(path: &Path, text: &str) -> io::Result<()> {
     fs::create_dir_all(directory(path))?;
     let mut file = File::create_new(path)?;
     file.write_all(text.as_bytes())?;
-    crate::common::files::sync(&file)
+    cartwheel_cli::files::sync(&file)
 }
 
 fn rename(from: &Path, to: &Path) -> Result<()> {

@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use cartwheel_cli::output::{counted, shell_path};
+
 use super::balancers::{self, Balancer, Program};
 use super::change_ca::Step;
 use super::host::Host;
 use super::nodes::{self, Node};
-use crate::common::output::{counted, shell_path};
 
 pub fn after_create(dir: &Path, cluster: &str, nodes: &[Node], balancers: &[Balancer]) -> String {
     let path = shell_path(dir);

@@ -4,12 +4,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
+use cartwheel_cli::output::shell_path;
 use cartwheel_node::Settings;
 use toml_edit::{ArrayOfTables, DocumentMut, Table, value};
 
 use super::host::Host;
 use crate::common::backup_folder::subfolders;
-use crate::common::output::shell_path;
 
 /// The folder with a folder for each host.
 pub const FOLDER: &str = "nodes";

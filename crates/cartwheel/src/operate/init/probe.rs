@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::Result;
+use cartwheel_cli::output::warn;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{
@@ -14,7 +15,6 @@ use rustls::{
 };
 
 use super::nodes::Node;
-use crate::common::output::warn;
 use crate::operate::cert::Pair;
 
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use anyhow::Result;
+use cartwheel_cli::output::shell_path;
 
 use super::nodes::Node;
-use crate::common::output::shell_path;
 
 pub const SECURITY: &str = include_str!("files/security.toml");
 pub const BACKUP: &str = include_str!("files/backup.env");

@@ -4,6 +4,8 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::mpsc;
 use std::time::Duration;
 
+use cartwheel_cli::journal;
+use cartwheel_cli::output::print_error;
 use cartwheel_node::{LOG_FILTER, LogFormat, LogLevel};
 use tracing::{Level, Metadata};
 use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
@@ -11,9 +13,6 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
-
-use crate::common::journal;
-use crate::common::output::print_error;
 
 const WAITING_LINES_MAX: usize = 10_000;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,11 +1,13 @@
 //! Tells systemd what the node is doing, for a unit with `Type=notify`.
 
+use std::ffi::OsStr;
 use std::io;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use cartwheel_node::{Health, Phase, Reloader, Settings};
-use libsystemd::daemon::{NotifyState, notify};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the watchdog is fed, and a slow start is extended.
@@ -18,19 +20,19 @@ const STOP_TIME: Duration = Duration::from_secs(30);
 ///
 /// The thread depends on nothing that can hang. If it ended, the watchdog would restart the node.
 pub fn report_in_background(settings: &Settings) -> io::Result<()> {
-    if std::env::var_os("NOTIFY_SOCKET").is_none() {
+    let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else {
         return Ok(());
-    }
+    };
 
     let health = settings.health.clone();
     let reloader = settings.reloader.clone();
     let stop_time = settings.stop_wait() + STOP_TIME;
-    let report = move || report(&health, &reloader, stop_time);
+    let report = move || report(&socket, &health, &reloader, stop_time);
     thread::Builder::new().name("systemd".to_owned()).spawn(report)?;
     Ok(())
 }
 
-fn report(health: &Health, reloader: &Reloader, stop_time: Duration) {
+fn report(socket: &OsStr, health: &Health, reloader: &Reloader, stop_time: Duration) {
     let mut last_phase = Phase::Starting;
     let mut sent_at = Instant::now();
     let mut has_logged_failure = false;
@@ -42,20 +44,20 @@ fn report(health: &Health, reloader: &Reloader, stop_time: Duration) {
             continue;
         }
 
-        let mut states = vec![NotifyState::Status(status_line(&phase, health, reloader))];
+        let mut states = vec![format!("STATUS={}", status_line(&phase, health, reloader))];
         if !health.is_hung() {
-            states.push(NotifyState::Watchdog);
+            states.push("WATCHDOG=1".to_owned());
         }
         match phase {
             // A degraded node is not ready, so its start fails at the unit's timeout.
-            Phase::Running if is_new => states.push(NotifyState::Ready),
+            Phase::Running if is_new => states.push("READY=1".to_owned()),
             Phase::OpeningStore if !is_new => states.push(extension(START_EXTENSION)),
-            Phase::Stopping if is_new => states.extend([NotifyState::Stopping, extension(stop_time)]),
+            Phase::Stopping if is_new => states.extend(["STOPPING=1".to_owned(), extension(stop_time)]),
             _ => {}
         }
 
         // After a failure, the next round sends the same states again.
-        match notify(false, &states) {
+        match notify(socket, &states) {
             Ok(_) => {
                 last_phase = phase;
                 sent_at = Instant::now();
@@ -69,8 +71,17 @@ fn report(health: &Health, reloader: &Reloader, stop_time: Duration) {
     }
 }
 
-fn extension(time: Duration) -> NotifyState {
-    NotifyState::Other(format!("EXTEND_TIMEOUT_USEC={}", time.as_micros()))
+/// Sends `states` as sd_notify(3) does.
+fn notify(socket: &OsStr, states: &[String]) -> io::Result<usize> {
+    let address = match socket.as_encoded_bytes().strip_prefix(b"@") {
+        Some(name) => SocketAddr::from_abstract_name(name)?,
+        None => SocketAddr::from_pathname(socket)?,
+    };
+    UnixDatagram::unbound()?.send_to_addr((states.join("\n") + "\n").as_bytes(), &address)
+}
+
+fn extension(time: Duration) -> String {
+    format!("EXTEND_TIMEOUT_USEC={}", time.as_micros())
 }
 
 /// Returns the line for `systemctl status`.

@@ -5,14 +5,13 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow};
-use cartwheel_explorer::playground::{Setup, pin};
-use cartwheel_sim::Report;
-
-use crate::common::output::{CommandResult, print_line};
-use crate::simulate::record::write_file;
-use crate::simulate::scenario;
-use crate::simulate::settings::Settings;
+use cartwheel_cli::output::{CommandResult, print_line};
 use cartwheel_core::flaw::Flaw;
+use cartwheel_explorer::playground::{Setup, pin};
+use cartwheel_lab::record::write_file;
+use cartwheel_lab::scenario;
+use cartwheel_lab::settings::Settings;
+use cartwheel_sim::Report;
 
 /// The path of a playground to use instead of the built-in one.
 const VARIABLE: &str = "CARTWHEEL_PLAYGROUND";

@@ -13,7 +13,10 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
+use cartwheel_cli::files::{cannot_write, name_of_run};
+use cartwheel_cli::output::{CommandResult, print_line, shell_path};
 use cartwheel_explorer::{Error, Question, WhatIf};
+use cartwheel_lab::rerun;
 use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HOST, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
@@ -26,10 +29,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 
 use super::runs::Runs;
-use crate::common::files::{cannot_write, name_of_run};
-use crate::common::output::{CommandResult, print_line, shell_path};
 use crate::common::signals::stop_signal;
-use crate::simulate::rerun;
 
 const BODY_BYTES_MAX: usize = 64 << 10;
 /// Limits concurrent requests, because each can hold a recording in memory.
@@ -60,7 +60,7 @@ impl Server {
         }
 
         // Leave one core free for the user's other requests.
-        let threads = crate::simulate::arguments::threads(None).saturating_sub(1).max(1);
+        let threads = cartwheel_lab::arguments::threads(None).saturating_sub(1).max(1);
         Ok(run.explorer.answer(name, question, threads, &|_| {})?)
     }
 }

@@ -2,13 +2,12 @@
 
 use std::fmt;
 
+use cartwheel_cli::table::Table;
 use cartwheel_real::Report;
 use cartwheel_sim::report::Failures;
 use cartwheel_sim::scenario::Counter;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
-
-use crate::common::table::Table;
 
 const COUNTERS: [Counter; 7] = [
     Counter::MissedVisits,

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use quick_junit::TestCaseStatus;
 use serde_json::Value;
 
 use super::{FILE, RED, cartwheel, directory, paste, test_cases, text};
@@ -46,6 +45,7 @@ fn assert_tests_the_fix(directory: &Path, group: &Value) {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn each_group_has_its_own_explanation_in_every_output() {
     let directory = lossy_directory();
     let dir = directory.path();
@@ -86,13 +86,7 @@ fn each_group_has_its_own_explanation_in_every_output() {
     for (group, annotation) in groups.iter().zip(annotations) {
         let name = format!("seed {}", group["seeds"][0]);
         let case = cases.iter().find(|case| case.name.as_str() == name).unwrap();
-        let TestCaseStatus::NonSuccess {
-            description: Some(description),
-            ..
-        } = &case.status
-        else {
-            panic!("{case:?}")
-        };
+        let (_, description) = case.failure.as_ref().unwrap();
         let annotation = annotation.replace("%0A", "\n").replace("%25", "%");
         let parts = [
             &group["retest"]["command"],
@@ -109,6 +103,7 @@ fn each_group_has_its_own_explanation_in_every_output() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn the_recurrence_is_that_of_a_campaign_over_the_same_seeds() {
     let directory = lossy_directory();
     let args = ["fuzz", "--scenario", FILE, "--shrink", "0s", "--seeds"];
@@ -200,6 +195,7 @@ fn the_command_that_tests_a_fix_works_for_each_swarm() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn failures_of_one_check_with_different_causes_are_in_different_groups() {
     let second_loss = ", { one_way = { at = '700ms', lasts = '300ms', from = [2], to = [1, 3] } }, \
         { wipe_disk = { at = '1s', lasts = '100ms', node = 2 } }]";

@@ -14,7 +14,6 @@ use super::late_writes::fence_at_start;
 use crate::env::cx::Env;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::membership::Feature;
 use crate::model::membership::boots::{Doubt, LateWrites};
 use crate::model::time::WallTime;
 use crate::model::version::Siblings;
@@ -75,9 +74,7 @@ impl Startup {
             .cluster
             .ring
             .is_home(from, key.token(), env.cluster.homes_per_key());
-        // 0.1.5 does not say which version a put waits for.
-        let needs_all = will_drop_copy || !env.cluster.has_feature(Feature::ReplicatedFences);
-        let all = siblings.versions().iter().filter(|_| needs_all);
+        let all = siblings.versions().iter().filter(|_| will_drop_copy);
         if let Some(earliest) = all.map(|version| version.written_at).chain(put_at).min() {
             self.extend_doubt_to(earliest);
         }

@@ -395,6 +395,7 @@ fn a_counter_does_not_remember_an_anonymous_request() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_counter_keeps_its_oldest_and_latest_requests_until_it_may_forget() {
     let keeping = Limits {
         kept_ids: Some(crate::model::limits::KeptIds::UpTo(

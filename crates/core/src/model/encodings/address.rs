@@ -7,8 +7,7 @@ use alloc::format;
 
 use crate::model::membership::{Contact, Feature};
 
-/// What this release announces. A node of 0.1.5 turns a rule off if a member lacks its field, and expects
-/// `ring=homes` last.
+/// What this release announces. A node of 0.2.0 turns a rule off if a member lacks its field.
 const FIELDS: &str = "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,\
                       lags=reported,requests=logged,changes=pending,deletes=exact,steps=renewed,\
                       fences=replicated,forward=offer,ring=homes";
@@ -17,9 +16,6 @@ fn field(feature: Feature) -> &'static str {
     match feature {
         Feature::RetainedTombstones => "tombstones=retained",
         Feature::ReplicatedFences => "fences=replicated",
-        Feature::PendingChanges => "changes=pending",
-        Feature::ExactDeletes => "deletes=exact",
-        Feature::RenewedSteps => "steps=renewed",
     }
 }
 
@@ -34,7 +30,7 @@ impl Contact {
     }
 
     /// Returns whether the node announces `feature`.
-    pub fn announces(&self, feature: Feature) -> bool {
+    pub(crate) fn announces(&self, feature: Feature) -> bool {
         self.address.split(',').any(|found| found == field(feature))
     }
 }
@@ -55,13 +51,7 @@ mod tests {
         );
         assert_eq!(Contact::default().with_features().address, FIELDS);
 
-        for feature in [
-            Feature::RetainedTombstones,
-            Feature::PendingChanges,
-            Feature::ExactDeletes,
-            Feature::RenewedSteps,
-            Feature::ReplicatedFences,
-        ] {
+        for feature in [Feature::RetainedTombstones, Feature::ReplicatedFences] {
             assert!(!contact.announces(feature));
             assert!(contact.with_features().announces(feature));
         }

@@ -6,16 +6,14 @@
 //! That peer knows the new boot, and has yet to report the step itself. So every state with all the reports also
 //! has the new boot, and waits until that has reported too.
 
-use super::{Cluster, Feature};
+use super::Cluster;
 use crate::model::canonical;
 use crate::model::id::NodeId;
 
 impl Cluster {
     /// Returns whether a ring change is in progress, and the latest boot of `node` has not reported its step.
     pub(crate) fn awaits_step_report(&self, node: NodeId) -> bool {
-        self.ring.phase().is_some()
-            && self.members[&node].contact.value.announces(Feature::RenewedSteps)
-            && !self.has_step_report(node, self.step_digest(node))
+        self.ring.phase().is_some() && !self.has_step_report(node, self.step_digest(node))
     }
 
     pub(crate) fn report_step(&mut self, node: NodeId) {

@@ -96,7 +96,12 @@ impl Receipts {
 /// Keeps the latest receipts, and only one for each write.
 impl FromIterator<Receipt> for Receipts {
     fn from_iter<I: IntoIterator<Item = Receipt>>(receipts: I) -> Self {
-        let mut receipts: Vec<Receipt> = receipts.into_iter().collect();
+        Self::from(Vec::from_iter(receipts))
+    }
+}
+
+impl From<Vec<Receipt>> for Receipts {
+    fn from(mut receipts: Vec<Receipt>) -> Self {
         receipts.sort_unstable_by(|one, next| next.cmp(one));
 
         let mut kept = 0;

@@ -362,6 +362,7 @@ fn expired_values_do_not_pile_up_beside_content_that_stays() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn histories_of_3_000_steps_follow_the_specification_and_do_not_grow() {
     check_all(0..steps::SUBJECTS.len() as u64, |seed| {
         steps::long_history(seed, 3_000)

@@ -1,7 +1,7 @@
 //! The records of a plain file in any format.
 
 use anyhow::{Error, Result};
-use cartwheel_tables::parquet_file::JsonRows;
+use cartwheel_parquet::JsonRows;
 
 use super::json_stream::JsonStream;
 use super::record::Record;

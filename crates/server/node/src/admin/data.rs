@@ -282,9 +282,8 @@ pub struct ImportRequest {
     /// Whether to restore keys that were deleted after the export.
     #[serde(default)]
     pub undelete: bool,
-    /// Must be set if several lines have the same key. A node of 0.1.5, which would not apply them in order, then
-    /// refuses the request.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Ignored. The command of 0.2.0 sends it.
+    #[serde(default, skip_serializing)]
     pub repeats_keys: bool,
 }
 

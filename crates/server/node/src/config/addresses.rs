@@ -46,13 +46,10 @@ impl Addresses {
     pub fn contact(&self, name: &str) -> Contact {
         Contact {
             name: name.to_owned(),
-            address: format!("{},{RAISE_FIELD}", self.text()),
+            address: self.text(),
         }
     }
 }
-
-/// A node of 0.1.5 refuses to raise N unless all members advertise this.
-const RAISE_FIELD: &str = "n=ring";
 
 #[cfg(test)]
 mod tests {

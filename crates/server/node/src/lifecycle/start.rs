@@ -34,7 +34,6 @@ use crate::peers::Peers;
 use crate::peers::common_settings::CommonSettings;
 use crate::peers::handshake::Credentials;
 use crate::peers::listener::{self, Inbox};
-use crate::peers::releases::RELEASE;
 use crate::peers::saved_cluster::SavedCluster;
 use crate::runtime;
 use crate::security::{Audience, Gate, Ports, SharedPolicy};
@@ -367,7 +366,6 @@ fn credentials(settings: &Settings, boot: &Boot, tls: &Certificates) -> Credenti
             store: boot.store,
             nonce: boot.nonce(),
         }),
-        release: Some(RELEASE),
         saved_cluster: SavedCluster::new(boot.cluster.clone()),
         tls: tls.peers.clone(),
         withdrawals: tls.withdrawals.clone(),

@@ -18,11 +18,11 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use crate::peers::callers::CallerTable;
 use crate::peers::frame::{self, FrameError, FrameReader};
 use crate::peers::namesakes::Namesakes;
-use crate::peers::releases::{OldPeers, RELEASE, TooOld};
 use crate::peers::saved_cluster::SavedCluster;
 use crate::tls::{PeerTrust, Proof, TlsError, Transport, Withdrawal, Withdrawals, is_hang_up};
 use crate::util::connection_limiter::EVICTED;
 
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The first bytes of the protocol. HTTP and other protocols never start with them.
 const MAGIC: [u8; 8] = *b"\x89cwheel\n";
 /// The possible first bytes of a TLS connection: a handshake record, or an alert because the other side
@@ -59,7 +59,7 @@ pub(crate) struct Hello {
     cluster_id: Option<u64>,
     #[prost(bool, tag = "11")]
     is_inquiry: bool,
-    /// The caller's release. 0.1.5 does not send it.
+    /// The caller's release. Those that are [too old](TooOld) state none.
     #[prost(string, optional, tag = "12")]
     release: Option<String>,
 }
@@ -78,6 +78,19 @@ impl Hello {
             store: StoreId(store),
             nonce,
         })
+    }
+
+    fn check_release(&self) -> Result<(), Rejection> {
+        if self.release.is_none() {
+            return Err(Rejection::TooOld(TooOld(self.node.clone())));
+        }
+        if !(self.version_min..=self.version_max).contains(&VERSION) {
+            return Err(Rejection::Version {
+                min: self.version_min,
+                max: self.version_max,
+            });
+        }
+        Ok(())
     }
 }
 
@@ -104,10 +117,7 @@ struct Answer {
     /// The boot ID of another process that the callee has already accepted under the caller's name.
     #[prost(message, optional, tag = "3")]
     occupied: Option<ActiveBoot>,
-    /// Whether the callee accepts the inquiry. A caller of 0.1.5 checks this.
-    #[prost(bool, tag = "4")]
-    takes_inquiry: bool,
-    /// The callee's release. 0.1.5 does not send it.
+    /// The callee's release. Those that are [too old](TooOld) state none, and use the tag 4.
     #[prost(string, optional, tag = "5")]
     release: Option<String>,
 }
@@ -153,6 +163,11 @@ impl ActiveBoot {
         }
     }
 }
+
+/// The reason why the named node is refused.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} is too old: it runs a release before 0.2.0, and must be upgraded through 0.2.0")]
+pub(crate) struct TooOld(String);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
@@ -263,11 +278,9 @@ pub(crate) struct Credentials {
     pub shape: String,
     pub address: String,
     pub boot: Option<BootId>,
-    pub release: Option<&'static str>,
     pub saved_cluster: SavedCluster,
     pub callers: CallerTable,
     pub namesakes: Namesakes,
-    pub old_peers: OldPeers,
     pub tls: Transport,
     pub withdrawals: Withdrawals,
 }
@@ -278,7 +291,6 @@ impl Credentials {
         Self {
             cluster: cluster.to_owned(),
             node: node.to_owned(),
-            release: Some(RELEASE),
             ..Self::default()
         }
     }
@@ -304,16 +316,13 @@ impl Credentials {
             nonce: self.boot.map(|own| own.nonce),
             cluster_id: self.saved_cluster.id().map(|id| id.0),
             is_inquiry: intent == Intent::Inquiry,
-            release: self.release.map(str::to_owned),
+            release: Some(RELEASE.to_owned()),
         };
         send(writer, &hello).await?;
 
         let answer: Answer = receive(reader).await?;
-        let is_old = answer.release.is_none() && self.old_peers.contains(NodeId::from_name(callee));
         match (answer.version, answer.occupied) {
-            (Some(version), _) if version < VERSION || is_old => {
-                Err(HandshakeError::TooOld(TooOld(hello.callee)))
-            }
+            (Some(_), _) if answer.release.is_none() => Err(HandshakeError::TooOld(TooOld(hello.callee))),
             (Some(VERSION), _) => Ok(()),
             (Some(version), _) => Err(HandshakeError::Version(version)),
             (None, Some(active)) => Err(HandshakeError::OwnNameInUse {
@@ -354,8 +363,7 @@ impl Credentials {
 
         let answer = Answer {
             version: Some(VERSION),
-            takes_inquiry: hello.is_inquiry,
-            release: self.release.map(str::to_owned),
+            release: Some(RELEASE.to_owned()),
             ..Answer::default()
         };
         send(writer, &answer).await?;
@@ -418,7 +426,7 @@ impl Credentials {
             });
         }
         self.check_cluster_id(hello)?;
-        self.check_release(hello)?;
+        hello.check_release()?;
         Ok(match self.withdrawals.check_peer(proof, &hello.node)? {
             PeerTrust::Full => (callee, PeerTrust::Full),
             // A removed node may have the only copy of writes that it has acknowledged. The core takes those, and
@@ -429,22 +437,6 @@ impl Credentials {
             // Only gossip and pings reach another generation.
             PeerTrust::Retired => (Callee::OtherGeneration, PeerTrust::Retired),
         })
-    }
-
-    fn check_release(&self, hello: &Hello) -> Result<(), Rejection> {
-        let caller = NodeId::from_name(&hello.node);
-        self.old_peers.on_call(caller, hello.boot());
-        if hello.version_max < VERSION || self.old_peers.contains(caller) {
-            return Err(Rejection::TooOld(TooOld(hello.node.clone())));
-        }
-
-        if hello.version_min > VERSION {
-            return Err(Rejection::Version {
-                min: hello.version_min,
-                max: hello.version_max,
-            });
-        }
-        Ok(())
     }
 
     /// Rejects a node from a different cluster with the same name.
@@ -567,12 +559,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_with_an_old_protocol_is_refused_as_caller_and_as_callee() {
+    async fn a_peer_that_states_no_release_is_refused_as_caller_and_as_callee() {
         let n1 = credentials("shop", "n1");
         let why = TooOld("n2".to_owned()).to_string();
 
         let answer = Answer {
-            version: Some(3),
+            version: Some(VERSION),
             ..Answer::default()
         };
         let mut bytes = Vec::new();
@@ -585,7 +577,7 @@ mod tests {
 
         let hello = Hello {
             version_min: 1,
-            version_max: 3,
+            version_max: VERSION,
             cluster: "shop".to_owned(),
             node: "n2".to_owned(),
             callee: "n1".to_owned(),
@@ -593,30 +585,6 @@ mod tests {
             ..Hello::default()
         };
         assert_eq!(n1.admit(&hello, &PLAIN).expect_err("refused").to_string(), why);
-    }
-
-    #[tokio::test]
-    async fn an_old_peer_is_not_called_until_it_is_upgraded() {
-        let n1 = credentials("shop", "n1");
-        let n2 = |release, nonce| Credentials {
-            release,
-            boot: Some(BootId {
-                store: StoreId(7),
-                nonce,
-            }),
-            ..credentials("shop", "n2")
-        };
-        n1.old_peers.insert(NodeId::from_name("n2"), n2(None, 1).boot);
-        let (called, _) = handshake(&n1, "n2", &n2(None, 1)).await;
-        assert!(matches!(called, Err(HandshakeError::TooOld(_))), "{called:?}");
-
-        let (called, _) = handshake(&n1, "n2", &n2(Some(RELEASE), 2)).await;
-        called.expect("it states its release");
-
-        let (_, answered) = handshake(&n2(None, 2), "n1", &n1).await;
-        answered.expect("it has restarted");
-        let (called, _) = handshake(&n1, "n2", &n2(None, 2)).await;
-        called.expect("it may run 0.1.5 now");
     }
 
     #[tokio::test]

@@ -140,8 +140,6 @@ pub(crate) enum InquiryError {
     NotAMember,
     #[error("no answer within {} s", .0.as_secs())]
     TimedOut(Duration),
-    #[error("its release has no `top`")]
-    NoTop,
     #[error(transparent)]
     Connection(#[from] HandshakeError),
     #[error("{0}")]

@@ -18,9 +18,8 @@ use tokio::time::timeout;
 use crate::peers::callers::CallerConnection;
 use crate::peers::dial::Connection;
 use crate::peers::frame::{FrameError, FrameReader};
-use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent, Rejection};
+use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
 use crate::peers::inquiry::{self, InquiryError, Responder};
-use crate::peers::releases::{TooOld, shows_old_release};
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::peers::timeouts::write;
 use crate::peers::trust::while_trusted;
@@ -59,8 +58,6 @@ pub(crate) enum PeerInput {
     Contested { node: NodeId },
     /// The peer has announced a clean stop.
     Stopping { node: NodeId },
-    /// The peer has shown that its release is too old, and is refused from now on.
-    TooOld { node: NodeId },
     /// A reading of a peer's clock.
     Clock(ClockReading),
 }
@@ -174,11 +171,6 @@ async fn serve_peer(
         Ok(End::Withdrawn) => "its certificate is no longer trusted".to_owned(),
         Ok(End::Closed) => "closed".to_owned(),
         Ok(End::Stopping) => "this node is stopping".to_owned(),
-        Ok(End::TooOld) => {
-            inbox.credentials.old_peers.insert(from, caller.boot);
-            drop(inbox.peer_inputs.send(PeerInput::TooOld { node: from }).await);
-            return Err(HandshakeError::Refused(Rejection::TooOld(TooOld(peer))));
-        }
         Err(error) => error.to_string(),
     };
     tracing::info!(peer, from = %address, reason, "peer disconnected");
@@ -223,7 +215,6 @@ async fn handshake(
 enum End {
     Closed,
     Stopping,
-    TooOld,
     Withdrawn,
 }
 
@@ -237,12 +228,6 @@ async fn read_messages(
 ) -> Result<End, FrameError> {
     let from = NodeId::from_name(&caller.name);
     let callee = caller.callee;
-    let shows_old_release = |input: &PeerInput| match input {
-        PeerInput::Message { message, .. } => {
-            shows_old_release(from, message, &inbox.credentials.saved_cluster)
-        }
-        _ => false,
-    };
 
     let (mut reader, buffer) = reader.into_parts();
     let mut receiver = Receiver::with_buffer(buffer);
@@ -253,9 +238,6 @@ async fn read_messages(
 
     loop {
         decode_messages(&mut receiver, from, callee, &mut inputs)?;
-        if caller.release.is_none() && inputs.iter().any(shows_old_release) {
-            return Ok(End::TooOld);
-        }
 
         let report = receiver.report(clock.monotonic(tokio::time::Instant::now()));
         if let Some(report) = report

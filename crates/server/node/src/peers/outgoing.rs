@@ -167,7 +167,7 @@ impl Peer {
         }
     }
 
-    /// Drops the connection and all queued messages, because the peer has left the cluster or is too old.
+    /// Drops the connection and all queued messages, because the peer has left the cluster.
     pub fn disconnect(&self) {
         self.with_sender(Sender::clear);
         self.reconnect();

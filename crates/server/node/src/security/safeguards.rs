@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Cluster, Feature, Metadata};
+use cartwheel_core::membership::{Cluster, Metadata};
 
 use super::operators::{Changes, CommandError, Grant, SecurityChange, SecurityRequest, changes, network};
 use super::policy::{ALL, Method, Permission, Policy};
@@ -121,8 +121,6 @@ pub(crate) enum Hazard {
         "{bucket_type}/{bucket} would name a bucket type; for the bucket, write `on {bucket_type} {bucket}`"
     )]
     Slash { bucket_type: String, bucket: String },
-    #[error("these members run an older release, which would ignore the change: {}; upgrade them first", .0.join(", "))]
-    OldMembers(Vec<String>),
     #[error(
         "these members use that certificate, and would be cut off: {}; give them new ones first",
         .0.join(", ")
@@ -142,9 +140,6 @@ impl Safeguards {
         }
 
         self.check_names(request)?;
-        if let SecurityRequest::AddPassword(_) | SecurityRequest::RevokeCertificate { .. } = request {
-            check_releases(cluster)?;
-        }
         if let SecurityRequest::RevokeCertificate { revocation } = request {
             self.check_unused(cluster, revocation)?;
         }
@@ -362,23 +357,6 @@ impl Safeguards {
                 ""
             }
         ))
-    }
-}
-
-/// Checks that all members know second passwords and revocations.
-fn check_releases(cluster: &Cluster) -> Result<(), Hazard> {
-    // Members announce only rules of the protocol. The release that added this one added both.
-    let mut old: Vec<String> = cluster
-        .active()
-        .filter_map(|node| Some(&cluster.members.get(&node)?.contact.value))
-        .filter(|contact| !contact.announces(Feature::RenewedSteps))
-        .map(|contact| contact.name.clone())
-        .collect();
-    old.sort();
-    if old.is_empty() {
-        Ok(())
-    } else {
-        Err(Hazard::OldMembers(old))
     }
 }
 

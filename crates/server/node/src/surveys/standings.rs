@@ -10,9 +10,8 @@ use crate::config::founders::Founders;
 use crate::peers::inquiry::{Content, InquiryError, Question};
 use crate::server::NodeRequest;
 
-/// One node's reply. That of 0.1.5 has neither field.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
+/// One node's reply.
+#[derive(Serialize, Deserialize)]
 struct Standing {
     /// The IDs of the members that it is connected to, and that answer its requests.
     reaches: Vec<u64>,

@@ -17,7 +17,7 @@ use crate::admin::top::tally::{TALLY_BYTES_MAX, Tally};
 use crate::admin::top::{HotKey, LargeBucket, LargeKey, Sizes, TopReport, TopRequest, Traffic};
 use crate::clients::api::ClientApi;
 use crate::clients::memory::COPIES;
-use crate::peers::inquiry::{Content, Directory, InquiryError, Question, TopQuestion};
+use crate::peers::inquiry::{Content, Directory, Question, TopQuestion};
 use crate::server::NodeRequest;
 
 const RING_TOKENS: u128 = 1 << 64;
@@ -34,8 +34,7 @@ impl ClientApi {
         let mut missing = BTreeMap::new();
         let mut ready = BTreeMap::new();
         for (node, content) in self.survey(&directory, Question::top_readiness()).await {
-            // An earlier release takes the question for one about its settings.
-            let parse = |json: bytes::Bytes| serde_json::from_slice(&json).or(Err(InquiryError::NoTop));
+            let parse = |json: bytes::Bytes| Ok(serde_json::from_slice(&json)?);
             match content.and_then(parse) {
                 Ok(readiness) => _ = ready.insert(node, readiness),
                 Err(error) => _ = missing.insert(directory.name(node), error.to_string()),

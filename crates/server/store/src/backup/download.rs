@@ -110,11 +110,9 @@ impl Download {
         remove_directory(&with_suffix(to, PARTIAL))
     }
 
-    /// Shares the unchanged records with the backup `earlier`, if that has layers and the store that sent `header` can
-    /// compare them. Returns whether it will.
-    pub fn share_with(&mut self, earlier: &Path, header: &Bytes) -> bool {
-        let compares = Page::decode(header).is_some_and(|page| page.get(pages::COMPARES).is_some());
-        self.earlier = Layers::open(earlier).ok().filter(|_| compares);
+    /// Shares the unchanged records with the backup `earlier`, if that has layers. Returns whether it will.
+    pub fn share_with(&mut self, earlier: &Path) -> bool {
+        self.earlier = Layers::open(earlier).ok();
         self.earlier.is_some()
     }
 

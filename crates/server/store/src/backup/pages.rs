@@ -26,8 +26,8 @@ const DIGESTED_BYTES_MAX: usize = 64 << 20;
 
 /// The header's entry that identifies the store and its boot.
 pub const SOURCE: &str = "source";
-/// The header's entry that says that the store answers a [`Question`]. One of 0.1.5 does not.
-pub const COMPARES: &str = "compares";
+/// The header's entry without which the command of 0.2.0 asks no [`Question`].
+const COMPARES: &str = "compares";
 
 impl Page {
     /// Returns the store and the boot that have sent a header, as requests for pages must name them.

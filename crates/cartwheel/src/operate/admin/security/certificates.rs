@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Result;
+use cartwheel_cli::output::{print_line, print_refusal, report_bad_input};
 use cartwheel_node::{CertificateId, Revocation, SecurityRequest};
 
 use super::Force;
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_refusal, report_bad_input};
 
 #[derive(clap::Args)]
 #[group(skip)]

@@ -10,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::output::counted;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Partition;
@@ -21,7 +22,6 @@ use super::meter::Meter;
 use super::sources::{Finder, Sources};
 use crate::common::backup_folder::{self, Copied, Manifest, State, is_recent, member_folder};
 use crate::common::duration::{age, now_ms};
-use crate::common::output::counted;
 use crate::common::source::tokens_of;
 
 /// How often a long backup checks that the ring still has the same target.
@@ -207,12 +207,11 @@ impl Attempt {
         }
 
         for (name, download) in &mut self.downloads {
-            let Some(source) = sources.available.get(name) else {
+            if !sources.available.contains_key(name) {
                 continue;
-            };
+            }
             let mut earlier = self.earlier.iter();
-            let shared =
-                earlier.find(|backup| download.share_with(&member_folder(backup, name), &source.header));
+            let shared = earlier.find(|backup| download.share_with(&member_folder(backup, name)));
             self.compared_with.extend(shared.cloned());
         }
         Ok(())

@@ -6,6 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
+use cartwheel_cli::files::cannot_write;
+use cartwheel_cli::output::warn;
 use cartwheel_store::create_private_directory;
 
 use super::attempt::Attempt;
@@ -13,8 +15,6 @@ use super::meter::Meter;
 use super::sources::Sources;
 use crate::common::backup_folder::{self, MANIFEST, Manifest, State, is_recent};
 use crate::common::duration::{age, date, now_ms};
-use crate::common::files::cannot_write;
-use crate::common::output::warn;
 use crate::operate::backup::catalog::{Backup, Catalog};
 use crate::operate::backup::retention;
 use crate::operate::backup::verify::verify_all;

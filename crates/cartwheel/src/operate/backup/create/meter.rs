@@ -3,9 +3,8 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+use cartwheel_cli::output::{print_progress, spinner};
 use indicatif::{HumanBytes, ProgressBar};
-
-use crate::common::output::{print_progress, spinner};
 
 /// How often progress is printed if the output is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);

@@ -16,7 +16,6 @@ use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::limits::KeptIds;
-use crate::model::membership::Feature;
 use crate::model::record::{Update, Write, WriteContent};
 use crate::model::time::Instant;
 use crate::model::version::{Dot, Policy, Pruning};
@@ -220,7 +219,7 @@ impl PutRequest {
         if matches!(write.value, WriteContent::Changed(_)) && cx.env.config.compares_clocks {
             Arc::make_mut(&mut write).expiry_cutoff = Some(cx.cluster_time().for_deletes());
         }
-        if needs_exact_deletes(cx, &self.key, &write) && cx.env.cluster.has_feature(Feature::ExactDeletes) {
+        if needs_exact_deletes(cx, &self.key, &write) {
             Arc::make_mut(&mut write).is_exact = true;
         }
         let bytes_max = match self.write.value {
@@ -253,7 +252,7 @@ impl PutRequest {
     }
 }
 
-/// Returns whether `write` needs the rules of [`Feature::ExactDeletes`].
+/// Returns whether `write` must keep the totals of the counters that it removes, and be refused if it cannot.
 fn needs_exact_deletes(cx: &Cx, key: &Key, write: &Write) -> bool {
     if let WriteContent::Changed(mutation) = &write.value {
         return mutation.op.removes_fields() || mutation.op.kind() == Kind::GSet;

@@ -60,7 +60,10 @@ impl Tree {
     /// Applies `edits`. If several target the same place, the first one wins.
     #[must_use]
     pub fn edited<'a>(&self, edits: impl Iterator<Item = Edit<'a>>) -> Self {
-        let mut edits: Vec<Edit> = edits.collect();
+        self.with_edits(edits.collect())
+    }
+
+    fn with_edits(&self, mut edits: Vec<Edit<'_>>) -> Self {
         edits.sort_by(|a, b| a.place().cmp(b.place()));
         edits.dedup_by(|a, b| a.place() == b.place());
 

@@ -123,6 +123,7 @@ fn report_ring(node: &mut Node, at: u8, proposing: u8) {
         received: to_fetch.collect(),
     };
     node.known.members.update(me, |member| member.progress = progress);
+    node.known.report_step(me);
     let again = node.known.clone();
     node.known.merge(&again);
 }

@@ -44,10 +44,10 @@ pub struct ReplaceRequest {
     /// Whether a key without a tombstone counts as deleted within the window.
     pub undelete: bool,
     pub dry_run: bool,
-    /// A random number, which a node of 0.1.5 needs for its request IDs.
+    /// Ignored. The command of 0.2.0 sends it.
+    #[serde(skip_serializing)]
     pub nonce: u64,
-    /// Must be set if a plain line states more than a value and its content type. A node of 0.1.5, which would drop
-    /// the rest, then refuses the request.
+    /// Whether the plain lines can state more than a value and its content type.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_details: bool,
     /// Whether a key that has a value keeps it, and gets the file's too.

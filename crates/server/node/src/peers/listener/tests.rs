@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use cartwheel_core::id::StoreId;
-use cartwheel_core::membership::BootId;
 use cartwheel_core::message::LivenessMessage;
-use cartwheel_link::frame::{self, Kind};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -14,7 +11,6 @@ use tokio::time::timeout;
 use super::*;
 use crate::peers::address_book::AddressBook;
 use crate::peers::outgoing::Peer;
-use crate::peers::releases::tests::{ADDRESS_OF_0_1_4, ADDRESS_OF_0_1_5, cluster, state};
 use crate::runtime::Resolver;
 
 /// Far longer than any step of these tests takes.
@@ -111,59 +107,6 @@ async fn a_call_for_another_generation_delivers_only_permitted_messages() {
         panic!("no message")
     };
     assert_eq!(*message, Message::Liveness(LivenessMessage::Ping));
-}
-
-/// Calls as a process of n1 that states no release, and gossips a state in which it announces `own_address`.
-async fn gossip_without_release(
-    address: SocketAddr,
-    nonce: u64,
-    own_address: &str,
-) -> Result<Connection, HandshakeError> {
-    let n1 = Credentials {
-        release: None,
-        boot: Some(BootId {
-            store: StoreId(7),
-            nonce,
-        }),
-        ..credentials("n1")
-    };
-    let (reader, mut writer) = crate::peers::dial::connect(&peer_at("n2", address), &n1, Intent::Messages)
-        .await?
-        .connection;
-
-    let mut bytes = BytesMut::new();
-    let message = state(cluster(own_address), true);
-    frame::put(&mut bytes, Kind::Whole, |out| {
-        cartwheel_wire::put_message(out, &message);
-    });
-    write(&mut writer, &bytes).await.expect("written");
-    Ok((reader, writer))
-}
-
-#[tokio::test]
-async fn a_peer_before_0_1_5_is_refused_until_it_is_upgraded() {
-    let (address, mut inputs, rejections) = start_listener().await;
-    let (mut reader, _writer) = gossip_without_release(address, 1, ADDRESS_OF_0_1_4)
-        .await
-        .expect("its handshake is that of 0.1.5");
-    assert!(matches!(inputs.recv().await, Some(PeerInput::Caller { .. })));
-    let input = inputs.recv().await;
-    assert!(matches!(input, Some(PeerInput::TooOld { .. })), "{input:?}");
-    assert!(!matches!(reader.next().await, Ok(Some(_))), "the connection ends");
-    assert_eq!(rejections.report().peers_refused, 1);
-
-    let again = gossip_without_release(address, 1, ADDRESS_OF_0_1_4).await;
-    assert_eq!(
-        again.map(drop).expect_err("refused").to_string(),
-        "refused by the other side: n1 is too old: it runs a release before 0.1.5, and must be upgraded through 0.1.5"
-    );
-
-    let _connection = gossip_without_release(address, 2, ADDRESS_OF_0_1_5)
-        .await
-        .expect("accepted");
-    assert!(matches!(inputs.recv().await, Some(PeerInput::Caller { .. })));
-    let input = inputs.recv().await;
-    assert!(matches!(input, Some(PeerInput::Message { .. })), "{input:?}");
 }
 
 #[tokio::test]

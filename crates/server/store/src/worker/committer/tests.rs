@@ -84,6 +84,7 @@ fn open_with_large_entries(dir: &std::path::Path) -> OpenedStore {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_write_cannot_take_the_index_entries_of_siblings_beyond_their_limit() {
     let dir = directory();
     let opened = open_with_large_entries(dir.path());
