@@ -106,7 +106,7 @@ def fuzz(
     """
     __tracebackhide__ = True
     if not find_spec("time_machine"):
-        raise ModuleNotFoundError(f"`cartwheel.fuzz` needs time-machine: {GET_SIMULATOR}", name="time_machine")
+        raise ModuleNotFoundError(f"`cartwheel.fuzz` is not fully installed: {GET_SIMULATOR}", name="time_machine")
     # Imported here, so that programs that only use the client do not load the simulation.
     from ._simulation.session import Session, patched
     from ._simulation.shared_state import variables

@@ -116,7 +116,7 @@ pub struct Args {
 pub fn run(args: &Args) -> CommandResult {
     ensure!(
         !args.has_program(),
-        "this program has only the simulator; to test your own, use `cargo run -- fuzz -- COMMAND`"
+        "tests of your own code need the program `cartwheel`; in a clone, `cargo run -- fuzz -- COMMAND` runs that"
     );
 
     let source = Source::load(args.scenario.path(), args.swarm, &args.settings)?;

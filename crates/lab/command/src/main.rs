@@ -5,12 +5,12 @@ use cartwheel_cli::usage;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 
-const OTHER_COMMANDS: &str =
-    "`cartwheel` has these commands and all others; `cargo run --` builds and runs it";
+const MISSING: &str = "Nodes, data, `explore`, `real`, tests of your own code and Parquet files need the program \
+                       `cartwheel`. In a clone, `cargo run -- COMMAND` runs that.";
 
 /// Cartwheel's simulator, without the server.
 #[derive(Parser)]
-#[command(version, long_version = cartwheel_sim::BUILD, after_help = OTHER_COMMANDS)]
+#[command(version, long_version = cartwheel_sim::BUILD, after_help = MISSING)]
 struct Cli {
     #[command(subcommand)]
     command: cartwheel_lab::Command,
@@ -19,9 +19,7 @@ struct Cli {
 fn main() -> ExitCode {
     let cli = Cli::try_parse().unwrap_or_else(|mut error| {
         if error.kind() == ErrorKind::InvalidSubcommand {
-            let tip =
-                "this program has only the simulator; for nodes, data and `explore`, use `cargo run --`";
-            error = usage::with_tip(error, tip);
+            error = usage::with_tip(error, MISSING);
         }
         usage::exit(error, &Cli::command())
     });

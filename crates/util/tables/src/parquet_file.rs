@@ -41,6 +41,7 @@ pub fn register(library: Library) {
 }
 
 pub fn library() -> io::Result<&'static Library> {
-    let advice = "this program has only the simulator, and no Parquet; use CSV, or `cargo run --`";
+    let advice =
+        "use CSV, or the program `cartwheel` for Parquet; in a clone, `cargo run -- COMMAND` runs that";
     LIBRARY.get().ok_or_else(|| io::Error::other(advice))
 }
