@@ -40,7 +40,7 @@ impl ScenarioPath {
 pub struct Settings {
     /// Change a setting of the scenario, such as w=1 or network.loss=0.01 (can be repeated).
     ///
-    /// The swarm takes those of a changed protocol: the keys of [experiment], oracles_off, lost_writes_max and
+    /// The swarm takes those of a changed protocol: the keys of `[experiment]`, oracles_off, lost_writes_max and
     /// read_policy.
     #[arg(long, value_name = "KEY=VALUE", value_parser = single)]
     pub set: Vec<VariedSetting>,

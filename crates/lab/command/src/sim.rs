@@ -426,7 +426,7 @@ fn run_and_write(
 }
 
 /// Calls `run`, which publishes its simulated time through its argument. Shows a progress bar if it takes
-/// longer than [`PROGRESS_DELAY`].
+/// longer than a moment.
 pub fn with_progress<T>(scenario: &ScenarioFile, run: impl FnOnce(&AtomicU64) -> T) -> T {
     let now_ns = AtomicU64::new(0);
     let duration_ms = scenario.duration.ns() / 1_000_000;

@@ -1,4 +1,4 @@
-//! Encodes the [features](Feature) of a member's release as comma-separated fields after its address.
+//! Encodes the features of a member's release as comma-separated fields after its address.
 //!
 //! Earlier releases store and gossip an address unchanged. They would drop a new field of the cluster state,
 //! so nodes of two releases would never agree on that state.
