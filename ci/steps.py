@@ -13,10 +13,9 @@ import shutil
 import signal
 import subprocess
 import sys
-import threading
 import time
 import tomllib
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -95,7 +94,10 @@ class Run:
         self.snapshot = Snapshot()
         self.compiler = subprocess.check_output(["rustc", "--version"], text=True)
         self.results: dict[str, Result] = {}
-        self.is_interrupted = threading.Event()
+        self.is_interrupted = False
+
+    def interrupt(self, *_: object) -> None:
+        self.is_interrupted = True
 
     def files(self, step: Step, snapshot: Snapshot) -> Files:
         """Returns the files that a step depends on, with those of the steps that it needs."""
@@ -125,7 +127,7 @@ class Run:
     def run_in_order(self, steps: list[Step]) -> None:
         for step in steps:
             missing = [name for name in step.needs if not self.results[name].has_passed]
-            if self.is_interrupted.is_set():
+            if self.is_interrupted:
                 self.results[step.name] = Result("not run")
             elif missing:
                 self.results[step.name] = Result(f"not run: needs {missing[0]}")
@@ -147,7 +149,7 @@ class Run:
             problem = f"passed, but {changed} has changed since the run began"
         elif problem is None:
             stamp.write_text(json.dumps({"inputs": self.inputs(step), "seconds": seconds, "cpu": cpu_seconds}))
-        elif not self.shows_output and not self.is_interrupted.is_set():
+        elif not self.shows_output and not self.is_interrupted:
             say("\n    ".join([f"{step.name} says:", *excerpt(log.read_text(errors="replace"))]))
 
         result = Result(problem or "passed", seconds, cpu_seconds, has_passed=problem is None)
@@ -170,7 +172,8 @@ class Run:
                 process_group=0,
             )
             try:
-                while not self.is_interrupted.wait(0.2):
+                while not self.is_interrupted:
+                    time.sleep(0.2)
                     has_ended, wait_status, usage = os.wait4(process.pid, os.WNOHANG)
                     if self.shows_output:
                         shutil.copyfileobj(new_output, sys.stdout)
@@ -219,7 +222,7 @@ def run_all(steps: list[Step], chosen: list[Step], again: bool) -> int:
     run = Run(steps, shows_output=len(chosen) == 1)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(number, lambda *_: run.is_interrupted.set())
+            signal.signal(number, run.interrupt)
 
     for step in chosen:
         if not again and step.lane != "setup":
@@ -233,7 +236,12 @@ def run_all(steps: list[Step], chosen: list[Step], again: bool) -> int:
     run.run_in_order([step for step in pending if step.lane in FIRST_LANES])
     lanes = [[step for step in pending if step.lane == lane] for lane in get_args(Lane) if lane not in FIRST_LANES]
     with ThreadPoolExecutor(len(lanes)) as pool:
-        list(pool.map(run.run_in_order, lanes))
+        futures = [pool.submit(run.run_in_order, lane) for lane in lanes]
+        # Only this thread runs signal handlers, and a signal that reaches another would not wake it.
+        while wait(futures, timeout=0.2).not_done:
+            pass
+    for future in futures:
+        future.result()
 
     print(f"\n{'step':20} {'min:s':>6} {'CPU s':>6}  result")
     for step in steps:
@@ -246,7 +254,7 @@ def run_all(steps: list[Step], chosen: list[Step], again: bool) -> int:
     if passed == len(run.results):
         return 0
     print("The same command runs the others, and `just ci-full NAME` only one.")
-    return 130 if run.is_interrupted.is_set() else 1
+    return 130 if run.is_interrupted else 1
 
 
 def main() -> int:

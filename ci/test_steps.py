@@ -119,7 +119,8 @@ def test_an_interrupted_run_is_resumed(start, tmp_path, capfd):
         time.sleep(0.05)
     assert start(**steps).wait() == 1
     assert "Another run" in capfd.readouterr().err
-    process.send_signal(signal.SIGTERM)
+    # The kernel may give a signal to any thread, and prefers the one that is named.
+    os.kill(max(map(int, os.listdir(f"/proc/{process.pid}/task"))), signal.SIGTERM)
 
     assert results(process) == (130, ["passed", "interrupted", "not run"])
     assert results(start(**steps)) == (0, ["passed earlier", "passed", "passed"])
