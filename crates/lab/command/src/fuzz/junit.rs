@@ -8,7 +8,7 @@ use anyhow::Result;
 use cartwheel_cli::files;
 use cartwheel_cli::output::as_text;
 use quick_xml::Writer;
-use quick_xml::events::{BytesDecl, BytesText, Event};
+use quick_xml::events::{BytesDecl, BytesEnd, BytesStart, BytesText, Event};
 
 use super::findings::{Failure, Findings, Retest};
 
@@ -88,12 +88,8 @@ pub(super) fn write(path: &Path, findings: &Findings<'_>) -> Result<()> {
 }
 
 pub fn write_cases(path: &Path, properties: &[(&str, &str)], cases: &[Case]) -> Result<()> {
-    let tests = cases.len().to_string();
-    let failures = cases
-        .iter()
-        .filter(|case| case.failure.is_some())
-        .count()
-        .to_string();
+    let failed = cases.iter().filter(|case| case.failure.is_some());
+    let (tests, failures) = (cases.len().to_string(), failed.count().to_string());
     let totals = [
         ("name", SUITE),
         ("tests", &tests),
@@ -101,32 +97,35 @@ pub fn write_cases(path: &Path, properties: &[(&str, &str)], cases: &[Case]) -> 
         ("errors", "0"),
     ];
 
-    let write_properties = |xml: &mut Writer<Vec<u8>>| {
-        for &(name, value) in [("build", cartwheel_sim::BUILD)].iter().chain(properties) {
-            xml.create_element("property")
-                .with_attributes([("name", name), ("value", &printable(value))])
-                .write_empty()?;
-        }
-        Ok(())
-    };
-    let write_suite = |xml: &mut Writer<Vec<u8>>| {
-        // Jenkins rejects a report that has `skipped` on `testsuites` too.
-        let suite = xml.create_element("testsuite").with_attributes(totals);
-        suite
-            .with_attribute(("skipped", "0"))
-            .write_inner_content(|xml| {
-                xml.create_element("properties")
-                    .write_inner_content(write_properties)?;
-                cases.iter().try_for_each(|case| case.write(xml))
-            })?;
-        Ok(())
-    };
-
     let mut xml = Writer::new_with_indent(Vec::new(), ' ', 4);
     xml.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
-    let suites = xml.create_element("testsuites").with_attributes(totals);
-    suites.write_inner_content(write_suite)?;
+    xml.write_event(Event::Start(
+        BytesStart::new("testsuites").with_attributes(totals),
+    ))?;
+
+    // Jenkins rejects a report that has `skipped` on `testsuites` too.
+    let mut suite = BytesStart::new("testsuite").with_attributes(totals);
+    suite.push_attribute(("skipped", "0"));
+    xml.write_event(Event::Start(suite))?;
+
+    xml.create_element("properties")
+        .write_inner_content(|xml| write_properties(xml, properties))?;
+    for case in cases {
+        case.write(&mut xml)?;
+    }
+
+    xml.write_event(Event::End(BytesEnd::new("testsuite")))?;
+    xml.write_event(Event::End(BytesEnd::new("testsuites")))?;
     files::write(path, &(String::from_utf8(xml.into_inner())? + "\n"))
+}
+
+fn write_properties(xml: &mut Writer<Vec<u8>>, properties: &[(&str, &str)]) -> io::Result<()> {
+    for &(name, value) in [("build", cartwheel_sim::BUILD)].iter().chain(properties) {
+        xml.create_element("property")
+            .with_attributes([("name", name), ("value", &printable(value))])
+            .write_empty()?;
+    }
+    Ok(())
 }
 
 fn test_case(findings: &Findings<'_>, failure: &Failure<'_>) -> Case {
