@@ -24,7 +24,7 @@ ci-full *steps:
 campaign first_seed="" minutes="50":
     ci/sim/campaign.sh {{quote(first_seed)}} {{minutes}}
 
-# Check the other platforms and the benchmarks, and build the binary that ships.
+# Run the deep searches, check the other platforms and the benchmarks, and build the binary that ships.
 [group("main")]
 release: (ci-full "release")
 

@@ -8,5 +8,5 @@ ci/test.sh --lib --bins -- --ignored
 
 programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
   $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }
-  /: test$/ && name !~ /^(commands|real|drills|store)$/ && !seen[name]++ { print "--test=" name }')
-ci/test.sh --profile optimized $programs -- --ignored --skip schedules:: --skip smoke::scripted_scenarios
+  /: test$/ && name !~ /^(commands|real|drills|store|stories)$/ && !seen[name]++ { print "--test=" name }')
+ci/test.sh --profile optimized $programs -- --ignored --skip smoke::scripted_scenarios

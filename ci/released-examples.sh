@@ -35,9 +35,14 @@ compile() { # compile FILE RUSTC_OPTION...
   CARGO_MANIFEST_DIR=$work/crates/sim rustc --edition 2024 @externs "$@"
 }
 
+# Other gates run today's copy.
+is_same() { git -C "$root" diff --quiet $release -- "$@"; }
+
 rust() {
-  compile examples/rust/tests/main.rs --test
-  ./main --include-ignored
+  if ! is_same examples/rust; then
+    compile examples/rust/tests/main.rs --test
+    ./main --include-ignored
+  fi
   compile crates/sim/examples/read_policy.rs
   ./read_policy
   compile crates/cartwheel/examples/c3.rs
@@ -48,7 +53,8 @@ rust() {
 }
 
 python() {
-  PYTHONPATH=$root/python/src:$work/ci/real "$python" -B -m pytest --quiet --timeout 600 python/examples
+  is_same python/{examples,conftest.py} ||
+    PYTHONPATH=$root/python/src:$work/ci/real "$python" -B -m pytest --quiet --timeout 600 python/examples
   "$CARTWHEEL_BINARY" fuzz --seeds 10 -- "$python" examples/fuzz/shop.py
 }
 

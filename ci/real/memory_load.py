@@ -2,7 +2,8 @@
 """Runs all loads that take much memory against one of three nodes at once.
 
 The run fails if a node's peak memory exceeds 1.5 times the bound in docs/operate/sizing.md, a node dies, an
-acknowledged write is missing, more than one small request in a hundred fails, or a load is never served.
+acknowledged write is missing, a small request is refused for lack of memory, more than one small call in a hundred fails
+despite its retries, or a load is never served.
 """
 
 import argparse
@@ -29,6 +30,7 @@ BOUND_MIB = 2048
 HTTP_PORT = 23098
 PB_PORT = HTTP_PORT - 11
 NODE = f"127.0.0.1:{HTTP_PORT}"
+SMALL = b"x" * 1000
 LARGE = os.urandom(8_000_000)
 LARGE_KEYS = 40
 BINARY = {"Content-Type": "application/octet-stream"}
@@ -53,12 +55,13 @@ def frame(code: int, message: bytes) -> bytes:
 
 
 class Loads:
-    """Each load makes one attempt, and returns its outcome."""
+    """Each load makes one call, and returns its outcome."""
 
     def __init__(self, binary: str, folder: Path) -> None:
         self.binary, self.folder = binary, folder
         self.acknowledged: dict[str, int] = {}
         self.small_seconds: list[float] = []
+        self.small_refusals = collections.Counter[str]()
         self.oversized_map = json.dumps({"update": {f"{n:x}_counter": 1 for n in range(400_000)}}).encode()
 
     def command(self, *words: object) -> str:
@@ -77,22 +80,35 @@ class Loads:
         rows = (f"{row // 2},{'x' * 2000}\n" for row in range(5000))
         (self.folder / "rows.csv").write_text("key,value\n" + "".join(rows))
 
-    def put(self, path: str, value: bytes) -> str:
+    def put(self, path: str, value: bytes) -> Response:
         number = time.monotonic_ns()
-        status = request("PUT", path, number.to_bytes(8) + value).status
-        if status == 204:
+        response = request("PUT", path, number.to_bytes(8) + value)
+        if response.status == 204:
             self.acknowledged[path] = number
-        return outcome(status)
+        return response
 
     def small(self, client: int) -> str:
         began, path = time.monotonic(), f"/types/latest/buckets/small/keys/{client}-{len(self.small_seconds) % 500}"
-        result = self.put(path, b"x" * 1000)
-        result = result if result != "served" else outcome(request("GET", path).status)
+        result = self.retry(lambda: self.put(path, SMALL))
+        if result == "served":
+            result = self.retry(lambda: request("GET", path))
         self.small_seconds.append(time.monotonic() - began)
         return result
 
+    def retry(self, attempt: Callable[[], Response]) -> str:
+        """How often a store sheds load depends on the machine. Memory, however, must never hold up a small request."""
+        for pause in (0, 0.5, 1):
+            time.sleep(pause)
+            response = attempt()
+            if response.status != 503:
+                break
+            self.small_refusals.update([response.body.decode().strip()])
+            if b"bodies_bytes_max" in response.body:
+                return "wrong"
+        return outcome(response.status)
+
     def large_put(self, client: int) -> str:
-        return self.put(f"/types/latest/buckets/large/keys/{client}", LARGE)
+        return outcome(self.put(f"/types/latest/buckets/large/keys/{client}", LARGE).status)
 
     def large_get(self, client: int) -> str:
         response = request("GET", f"/buckets/mixed/keys/z{client % LARGE_KEYS}")
@@ -198,6 +214,8 @@ def main() -> None:
         print(f"{name:14}", ", ".join(f"{count} {result}" for result, count in sorted(counts.items())))
     percentiles = statistics.quantiles(loads.small_seconds, n=100)
     print(f"a small put and get: median {percentiles[49]:.3f} s, p99 {percentiles[98]:.3f} s")
+    for refusal, count in loads.small_refusals.most_common(5):
+        print(f"{count} attempts of small requests were refused: {refusal}")
     print(f"{len(lost)} of {len(loads.acknowledged)} keys have lost a write")
     print(f"peak memory of the nodes: {', '.join(map(str, peaks))} MiB; the bound is {BOUND_MIB} MiB")
 

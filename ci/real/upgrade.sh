@@ -8,18 +8,24 @@ cd "$(dirname "$0")/../.."
 
 # 0.2.0
 release=8bc4a11c
-sources=$(realpath -m "${CARGO_TARGET_DIR:-target}")/release-$release
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+sources=$target/release-$release
 
 # An unoptimized node would fall behind under the load, but the test runs no simulation and no import.
 build_release() {
   local options=() crate
-  for crate in sim app paper explorer tables bulk check spec load; do
+  for crate in sim app paper explorer tables bulk check spec load plot scenarios; do
     options+=(--config "profile.optimized.package.cartwheel-$crate.opt-level=0")
   done
   mkdir -p "$sources"
   git archive $release | tar -x -C "$sources"
-  # A newer compiler has lints that the release denies.
-  RUSTFLAGS=--cap-lints=allow nice -n 19 cargo build --profile optimized --locked "${options[@]}" \
+  # With the same features and build folder, it shares most dependencies with today's build. Only their versions keep
+  # our own crates apart there.
+  if [ "$(grep '^version' Cargo.toml)" = "$(grep '^version' "$sources/Cargo.toml")" ]; then
+    echo "Cargo.toml still has the version of the release; raise it first" >&2
+    exit 1
+  fi
+  CARGO_BUILD_BUILD_DIR=$target nice -n 19 cargo build --profile optimized --features tokio/test-util --locked "${options[@]}" \
     --manifest-path "$sources/Cargo.toml" --target-dir "$sources/target"
 }
 
