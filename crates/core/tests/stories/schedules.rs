@@ -12,8 +12,8 @@
 //!
 //! All but overtaking count as faults. They last until the story ends, or until an attempt fails with fewer than
 //! two healthy nodes. Then the cluster heals, and a client reads through each node. Clients follow the Rust
-//! client's retry rule, and with one fault they must succeed. A node that resumes from a pause drops abandoned
-//! requests.
+//! client's retry rule, and with one fault they must succeed. Some stories also run with clients that never
+//! retry. A node that resumes from a pause drops abandoned requests.
 //!
 //! The tests try one deviation at every step, and up to two at the steps that decide who learns of a write.
 //! `CARTWHEEL_DEVIATIONS=3` allows one more.
@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::Datatype;
 use cartwheel_core::flaw::Flaw;
+use cartwheel_core::retry::RetryPolicy;
 
 use self::deviation::Placement;
 use self::judge::{Exemption, Guarantee, Verdict};
@@ -157,6 +158,7 @@ fn a_node_that_returns_loses_no_write() {
 #[ignore = "second tier: slow"]
 fn a_deleted_value_stays_deleted() {
     check(DELETE);
+    check(DELETE.by_riak_clients());
 }
 
 #[test]
@@ -169,6 +171,7 @@ fn a_retried_delete_spares_a_later_put() {
 #[ignore = "second tier: slow"]
 fn a_forwarded_put_stays_deleted() {
     check(FORWARD);
+    check(FORWARD.by_riak_clients());
 }
 
 #[test]
@@ -245,7 +248,7 @@ fn first_failure(story: Story) -> Option<(Verdict, usize)> {
 #[ignore = "second tier: slow"]
 fn one_fault_brings_a_removed_element_back_if_attempts_have_no_numbers() {
     let story = Story {
-        has_numbered_attempts: false,
+        retries: RetryPolicy::Named,
         ..RETRIED_ADD
     };
     let report = search(story, Placement::EveryStep, 1);
@@ -262,14 +265,24 @@ fn the_search_finds_planted_bugs() {
         (Flaw::ExpiryTakesSiblings, EXPIRY, Guarantee::Kept, 0),
         (Flaw::AmnesiaReusesActor, RETURN, Guarantee::Kept, 1),
         (Flaw::WCountsPartitions, PUTS, Guarantee::AllShown, 1),
-        (Flaw::HungDiskPassesPutOn, DELETE, Guarantee::StaysDeleted, 1),
+        (
+            Flaw::HungDiskPassesPutOn,
+            DELETE.by_riak_clients(),
+            Guarantee::StaysDeleted,
+            1,
+        ),
         (
             Flaw::RetryNewCoordinator,
             Story::new("forwarded increment", 4, &[Then(4, Increment("1"))]).of(Datatype::Counter),
             Guarantee::Once,
             1,
         ),
-        (Flaw::ForwardWithoutHandshake, FORWARD, Guarantee::StaysDeleted, 2),
+        (
+            Flaw::ForwardWithoutHandshake,
+            FORWARD.by_riak_clients(),
+            Guarantee::StaysDeleted,
+            2,
+        ),
         (
             Flaw::RepairTreatsMissingAsStale,
             REAPING,

@@ -79,7 +79,7 @@ impl Client {
             .read
             .as_ref()
             .map_or(Context::EMPTY, |read| read.context.clone());
-        if self.story.has_numbered_attempts {
+        if self.story.retries == RetryPolicy::Numbered {
             context.with_attempt(self.id, earlier)
         } else {
             context
@@ -162,17 +162,18 @@ impl Client {
             }
             Failure::Unreachable | Failure::Error(_) => FailureKind::NotExecuted,
         };
-        let policy = match (self.is_reading(), self.story.has_numbered_attempts) {
-            (true, _) => RetryPolicy::Read,
-            (false, true) => RetryPolicy::Numbered,
-            (false, false) => RetryPolicy::Named,
+        let policy = if self.is_reading() {
+            RetryPolicy::Read
+        } else {
+            self.story.retries
         };
-        if policy.after(kind, &mut self.attempts_run) == NextAttempt::OtherNode {
+        let next = policy.after(kind, &mut self.attempts_run);
+        if next == NextAttempt::OtherNode {
             self.node = self.node % self.story.nodes + 1;
         }
         self.call = None;
         self.failures += 1;
-        self.wakes_at = (self.failures < ATTEMPTS).then_some(now + BACKOFF);
+        self.wakes_at = (next != NextAttempt::None && self.failures < ATTEMPTS).then_some(now + BACKOFF);
         self.ended_at = now;
     }
 

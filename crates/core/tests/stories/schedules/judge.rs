@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel_core::retry::RetryPolicy;
 use cartwheel_core::time::Instant;
 
 use super::client::{Client, Read};
@@ -55,7 +56,7 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
         ));
     }
 
-    let must_succeed = faults <= 1 && world.setting.story.has_numbered_attempts;
+    let must_succeed = faults <= 1 && world.setting.story.retries == RetryPolicy::Numbered;
     if let Some(failed) = actors
         .iter()
         .find(|client| must_succeed && client.succeeded_at.is_none())

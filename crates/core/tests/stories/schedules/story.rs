@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::Datatype;
 use cartwheel_core::flaw::Flaw;
+use cartwheel_core::retry::RetryPolicy;
 
 /// The nth increment adds 10^n, so the digits of a counter show how often each one was counted.
 pub const INCREMENTS: [&str; 3] = ["1", "10", "100"];
@@ -77,7 +78,8 @@ pub struct Story {
     pub nodes: u64,
     pub datatype: Option<Datatype>,
     pub lines: &'static [Line],
-    pub has_numbered_attempts: bool,
+    /// Clients that never retry also send no request ID, like Riak's.
+    pub retries: RetryPolicy,
     pub flaw: Option<Flaw>,
 }
 
@@ -88,7 +90,7 @@ impl Story {
             nodes,
             datatype: None,
             lines,
-            has_numbered_attempts: true,
+            retries: RetryPolicy::Numbered,
             flaw: None,
         }
     }
@@ -96,6 +98,14 @@ impl Story {
     pub const fn of(self, datatype: Datatype) -> Self {
         Self {
             datatype: Some(datatype),
+            ..self
+        }
+    }
+
+    /// Without request IDs, no receipt hides a write that the nodes have executed twice.
+    pub const fn by_riak_clients(self) -> Self {
+        Self {
+            retries: RetryPolicy::Never,
             ..self
         }
     }

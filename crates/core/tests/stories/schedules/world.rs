@@ -12,6 +12,7 @@ use std::time::Duration;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
 use cartwheel_core::replica::Write;
+use cartwheel_core::retry::RetryPolicy;
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Dot;
@@ -163,7 +164,11 @@ impl<'a> World<'a> {
             | Line::Then(node, action)
             | Line::Together(node, action)
             | Line::Meanwhile(node, action) => {
-                let id = RequestId(self.clients.len() as u128 + 1);
+                let number = self.clients.len() as u128 + 1;
+                let id = match self.setting.story.retries {
+                    RetryPolicy::Never => RequestId::anonymous(number),
+                    _ => RequestId(number),
+                };
                 self.clients
                     .push(Client::new(self.setting.story, id, node, action, self.now));
                 self.wake_client(self.clients.len() - 1);
