@@ -89,7 +89,8 @@ pub(super) fn write(path: &Path, findings: &Findings<'_>) -> Result<()> {
 
 pub fn write_cases(path: &Path, properties: &[(&str, &str)], cases: &[Case]) -> Result<()> {
     let failed = cases.iter().filter(|case| case.failure.is_some());
-    let (tests, failures) = (cases.len().to_string(), failed.count().to_string());
+    let failures = failed.count().to_string();
+    let tests = cases.len().to_string();
     let totals = [
         ("name", SUITE),
         ("tests", &tests),
