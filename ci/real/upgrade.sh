@@ -19,7 +19,7 @@ build_release() {
   done
   mkdir -p "$sources"
   git archive $release | tar -x -C "$sources"
-  # With the same features and build folder, it shares most dependencies with today's build. Only their versions keep
+  # With the same features and build folder, it shares some dependencies with today's build. Only their versions keep
   # our own crates apart there.
   if [ "$(grep '^version' Cargo.toml)" = "$(grep '^version' "$sources/Cargo.toml")" ]; then
     echo "Cargo.toml still has the version of the release; raise it first" >&2
