@@ -39,7 +39,7 @@ missing_packages() {
   has ip || echo iproute2
   [ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || echo faketime
   has chromium || has google-chrome || echo chromium fonts-dejavu-core
-  for tool in curl jq valgrind mmdebstrap lintian; do has $tool || echo $tool; done
+  for tool in curl jq openssl valgrind mmdebstrap lintian; do has $tool || echo $tool; done
   has dpkg-shlibdeps || echo dpkg-dev
   [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || echo debian-archive-keyring
   has systemd-nspawn || echo systemd-container

@@ -139,7 +139,7 @@ test("a node that hangs and is killed has hints, slow requests and no answer", a
   process.kill(pids.n3, "SIGSTOP");
   await put(MARKUP, "eggs", "?w=all&timeout=1000").finally(() => process.kill(pids.n3, "SIGKILL"));
   assert.match(await waitFor(page, "#slow", MARKUP), /write to n3: [\d,]+ ms, no answer/);
-  assert.match(await waitForFinding("hints waiting for it"), /n3 does not answer at 127\.0\.0\.1:\d+.*Next: .*systemctl status cartwheel/);
+  assert.match(await waitForFinding("hints waiting for it"), /n3 does not answer at 127\.0\.0\.1:\d+.*Next: Run cartwheel serve --config n3\/node.toml/);
   assert.equal(await page.$eval("#findings a", (link) => link.href), (await overview()).pages.n3);
   await waitForFinding("n3", "#hints");
   await waitFor(page, "#members", "down");

@@ -5,6 +5,7 @@
 #     cartwheel cert node $node --ca ca --host $node.cartwheel-peers --host cartwheel --host localhost -o keys
 #   done
 #   cartwheel cert client operator --ca ca -o keys
+#   cartwheel cert client backup --ca ca -o keys
 #   kubectl create secret generic cartwheel-keys --from-file=keys --from-file=ca/ca.pem
 #   kubectl apply -k .
 #

@@ -10,14 +10,21 @@ data:
     [[user]]
     name = "operator"
 
+    [[user]]
+    name = "backup"
+
     [[source]]
-    users = ["operator"]
+    users = ["operator", "backup"]
     cidr = "0.0.0.0/0"
     method = "certificate"
 
     [[grant]]
     to = ["operator"]
     permissions = ["cartwheel.admin", "riak_kv.get", "riak_kv.list_keys"]
+
+    [[grant]]
+    to = ["backup"]
+    permissions = ["cartwheel.backup"]
 ---
 apiVersion: v1
 kind: Service
@@ -81,7 +88,7 @@ spec:
           containers:
             - name: backup
               args: [backup, create, /backups, --keep, "7", --rate-limit, 50MB,
-                --certificate, /keys/operator.pem, --key, /keys/operator.key]
+                --certificate, /keys/backup.pem, --key, /keys/backup.key]
               env:
                 - { name: CARTWHEEL_NODE, value: "https://cartwheel:8443" }
                 - { name: CARTWHEEL_CA, value: /keys/ca.pem }
@@ -94,5 +101,5 @@ spec:
                 defaultMode: 0440
                 items:
                   - { key: ca.pem, path: ca.pem }
-                  - { key: operator.pem, path: operator.pem }
-                  - { key: operator.key, path: operator.key }
+                  - { key: backup.pem, path: backup.pem }
+                  - { key: backup.key, path: backup.key }

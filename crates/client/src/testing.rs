@@ -287,29 +287,20 @@ impl TestCluster {
         self.wait_until_ready(index, Quorum::Default).await
     }
 
-    /// Creates and activates a bucket type, and waits until all running nodes know it. [`wipe`](Self::wipe)
+    /// Creates and activates a bucket type, which all running nodes then know. [`wipe`](Self::wipe)
     /// deletes bucket types. This method does not work in a cluster with users, because it does not log in as
     /// one.
     ///
     /// # Errors
     ///
-    /// Returns [`TestError::BucketType`] if no node is running or the node rejects the type, or
-    /// [`TestError::NotReady`] if a running node does not learn about it in time.
+    /// Returns [`TestError::BucketType`] if no majority of the nodes is running, or they reject the type.
     pub async fn create_bucket_type(&self, name: &str, props: &Props) -> Result<(), TestError> {
         let Some(first) = self.nodes.iter().position(Option::is_some) else {
             return Err(TestError::BucketType("no node is running".to_owned()));
         };
         types::create(self.configs[first].http, name, props)
             .await
-            .map_err(TestError::BucketType)?;
-
-        let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].is_some());
-        for index in running {
-            let client = self.client.with_single_node(index);
-            self.retry_until_ok(async || client.bucket_type(name.to_owned()).props().await.map(drop))
-                .await?;
-        }
-        Ok(())
+            .map_err(TestError::BucketType)
     }
 
     /// Deletes all data: keys, properties, bucket types and hints. Afterwards all nodes run, including those

@@ -11,5 +11,6 @@ pub(crate) mod ownership_handoff;
 pub(crate) mod reap;
 pub mod replica;
 pub(crate) mod rescue;
+pub(crate) mod settings;
 #[cfg(test)]
 pub(crate) mod test_node;

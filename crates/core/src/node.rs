@@ -50,6 +50,7 @@ use crate::machines::reap::Reaper;
 use crate::machines::replica::RecordRebuilder;
 use crate::machines::replica::recent_writes::RecentWrites;
 use crate::machines::rescue::Rescue;
+use crate::machines::settings::SettingChanges;
 use crate::model::id::NodeId;
 use crate::model::ring::RingVersion;
 use crate::model::time::{Instant, Now};
@@ -89,6 +90,7 @@ struct Machines {
     /// Sends peers the writes that only this node has, before it abandons a disk that it cannot trust.
     rescue: Rescue,
     gossip: Gossip,
+    settings: SettingChanges,
     failure_detector: FailureDetector,
     /// The client requests that arrived before this node could serve them.
     waiting_clients: Vec<ClientCall>,
@@ -137,6 +139,7 @@ impl Node {
             rebuilder: RecordRebuilder::default(),
             rescue: Rescue::default(),
             gossip: Gossip::default(),
+            settings: SettingChanges::default(),
             failure_detector: FailureDetector::new(&env.config, env.boot.number, seed),
             waiting_clients: Vec::new(),
             waiting_timer_at: None,

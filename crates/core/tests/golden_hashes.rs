@@ -317,7 +317,7 @@ fn properties_types_and_metadata_have_the_digests_of_earlier_releases() {
             value,
         };
     }
-    cluster.activate_type(b"a").expect("the type exists");
+    cluster.activate_type(NodeId(1), b"a").expect("the type exists");
     let with_types = cluster.digest().0;
     let entries = vec![(b"user".to_vec(), Some(MetadataValue(b"alice".to_vec())))];
     cluster

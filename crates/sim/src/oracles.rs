@@ -58,6 +58,7 @@ use self::membership::operator_acts::OperatorActOracle;
 use self::membership::placement::PlacementOracle;
 use self::membership::ring_converge::RingConvergeOracle;
 use self::membership::ring_steps::RingStepOracle;
+use self::membership::settings::SettingsOracle;
 use self::membership::staged_changes::StagedChangeOracle;
 use self::repair::at_rest::RestOracle;
 use self::repair::handoff::HandoffOracle;
@@ -161,6 +162,7 @@ pub(crate) struct Oracle {
     placement: PlacementOracle,
     ring_converge: RingConvergeOracle,
     ring_steps: RingStepOracle,
+    settings: SettingsOracle,
     staged_changes: StagedChangeOracle,
 }
 
@@ -243,6 +245,7 @@ impl Oracle {
         self.known.losses.on_disk_lost(snapshot.at_ns, id);
         self.destroyed.on_disk_lost(id);
         self.stale_disks.on_disk_lost(id);
+        self.settings.on_state_lost(snapshot, &mut self.findings);
 
         self.growth.on_disk_lost(node);
         self.regular_reads.on_copy_lost(id, None);
@@ -311,8 +314,9 @@ impl Oracle {
         self.known.losses.on_state_destroyed(at_ns, node.id(), key, state);
     }
 
-    pub fn on_cluster_state_lost(&mut self, at_ns: u64, node: NodeIndex) {
-        self.known.losses.on_cluster_state_lost(at_ns, node.id());
+    pub fn on_cluster_state_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.known.losses.on_cluster_state_lost(snapshot.at_ns, node.id());
+        self.settings.on_state_lost(snapshot, &mut self.findings);
     }
 
     /// Called when a fault removes a synced record, or its latest state, from `node`'s disk.
@@ -332,7 +336,8 @@ impl Oracle {
     }
 
     /// Called when a node is permanently removed from the cluster, together with its disk.
-    pub fn on_node_destroyed(&mut self) {
+    pub fn on_node_destroyed(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        self.settings.on_state_lost(snapshot, &mut self.findings);
         self.destroyed.on_node_destroyed();
     }
 

@@ -199,6 +199,7 @@ impl<'a> Simulator<'a> {
             self.start(node);
         }
         self.request_bucket_ttls();
+        self.start_administrators();
 
         if self.host.is_some() {
             self.notify_application(0, AppInput::Start);
@@ -364,6 +365,7 @@ impl<'a> Simulator<'a> {
             Event::SettingTask { task } => {
                 self.operate(|operator, console| operator.attempt_setting_task(console, task));
             }
+            Event::Administrator { index, timer } => self.on_administrator_timer(index, timer),
             Event::PlanTask { task } => {
                 self.operate(|operator, console| operator.attempt_plan_task(console, task));
             }

@@ -40,6 +40,8 @@ pub enum Component {
     Keys,
     /// The times to live in a swarm scenario.
     Expiry,
+    /// The changes of users and properties that `settings_every` adds.
+    Administrators,
 }
 
 impl Component {
@@ -56,6 +58,7 @@ impl Component {
             Self::Outages { client } => [9, client, 0, 0],
             Self::Keys => [10, 0, 0, 0],
             Self::Expiry => [20, 0, 0, 0],
+            Self::Administrators => [31, 0, 0, 0],
         }
     }
 }

@@ -5,9 +5,8 @@ from contextlib import suppress
 from typing import Any
 
 from ._calls import Call
-from ._errors import Broken, ConditionFailed, NoSuchType, Overloaded, Refused, TimedOut, Unreachable
+from ._errors import ConditionFailed, NoSuchType, Refused
 from ._messages import Request
-from ._nodes import Node
 from ._objects import Content, headers_of
 from ._operations import AnyClient
 from ._options import Seconds
@@ -15,16 +14,14 @@ from ._requests import segment
 from ._responses import acknowledged, json_with
 from ._world import SIMULATED
 
-POLL_SECONDS = 0.05
-
 
 async def create_bucket_type(
     self: AnyClient, /, name: str, props: Mapping[str, Any] | None = None, *, timeout: Seconds | None = None
 ) -> None:
     """Creates and activates a type with `props`, such as `{"datatype": "set"}`, which needs `cartwheel.admin`.
 
-    Returns when each of the client's nodes that responds knows the type. A type that exists is left as it is, and
-    raises `Refused` if one of `props` differs. A simulated cluster only has the types in `App.bucket_types`.
+    A type that exists is left as it is, and raises `Refused` if one of `props` differs. A simulated cluster only has
+    the types in `App.bucket_types`.
     """
     call, wanted = self._caller.begin(timeout), dict(props or {})
     try:
@@ -37,7 +34,6 @@ async def create_bucket_type(
     # A node leaves out a `ttl` of 0.
     if different := [prop for prop, value in wanted.items() if found.get(prop, 0) != value]:
         raise Refused(f"the bucket type {name!r} exists, and its {different[0]} is {found.get(different[0])!r}")
-    await _until_all_know(call, name)
 
 
 async def _create(call: Call, name: str, props: dict[str, Any]) -> dict[str, Any]:
@@ -47,36 +43,8 @@ async def _create(call: Call, name: str, props: dict[str, Any]) -> dict[str, Any
         await _change(call, "create", {"name": name, "props": props})
         is_own = True
 
-    while True:
-        try:
-            await _change(call, "activate", {"name": name})
-            return props if is_own else await _props(call, name)
-        except NoSuchType:
-            await _wait_for_gossip(call, name)
-
-
-async def _until_all_know(call: Call, name: str) -> None:
-    done: set[Node] = set()
-    while node := next((node for node in call.nodes if node not in done), None):
-        try:
-            with suppress(Unreachable, Broken, TimedOut, Overloaded):
-                await _props(call.only_at(node), name)
-            done.add(node)
-        except NoSuchType:
-            await _wait_for_gossip(call, name)
-    if call.world.now() >= call.deadline.at:
-        raise _too_late(name)
-
-
-async def _wait_for_gossip(call: Call, name: str) -> None:
-    if not await call.sleep(POLL_SECONDS):
-        raise _too_late(name)
-
-
-def _too_late(name: str) -> TimedOut:
-    error = TimedOut(f"not all nodes have confirmed the bucket type {name!r}")
-    error.may_be_done = True
-    return error
+    await _change(call, "activate", {"name": name})
+    return props if is_own else await _props(call, name)
 
 
 async def _props(call: Call, name: str) -> dict[str, Any]:

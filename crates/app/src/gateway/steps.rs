@@ -93,6 +93,7 @@ impl Gateway<'_> {
             key,
             op,
             timeout,
+            ..
         } = step;
         let Some(served) = self.requests.get_mut(&ticket) else {
             return;

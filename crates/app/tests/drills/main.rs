@@ -8,7 +8,8 @@
 //! - **Events:** one failure of a node, link, disk or clock, a membership change, or a rolling restart. The seed
 //!   picks the node, the duration and the moment.
 //! - **Traffic:** values, all data types, deletes, conditions, expiry, index queries and listings. The buckets
-//!   keep siblings, because one that keeps a single value trusts clocks.
+//!   keep siblings, because one that keeps a single value trusts clocks. Administrators change users and properties,
+//!   and each change must succeed at the first or second node that serves.
 //!
 //! Each key has one client, which sends one request at a time. So every call must succeed, and every answer must
 //! match an in-memory map. A query must reflect the writes that were acknowledged five seconds before it. If an
@@ -121,6 +122,12 @@ impl Drill {
         let json = serde_json::to_value(&report).unwrap();
         if json["counters"][self.counter].as_u64() < Some(1) {
             return Err("the event did not happen".into());
+        }
+        if json["counters"]["settings_changed"].as_u64() < Some(1) {
+            return Err("no user or property was changed".into());
+        }
+        if json["counters"]["settings_failed"].as_u64() > Some(0) {
+            return Err("a change of users or properties failed at two nodes".into());
         }
         if !is_verified.load(Ordering::Relaxed) {
             return Err("the keys were not read in the end".into());

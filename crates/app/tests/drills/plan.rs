@@ -170,6 +170,7 @@ duration = '{}ms'
 settle = '10m'
 cluster = {{ defaults = 'real', keeps_inventory = true, nodes = {nodes}, spares = 1 }}
 workload.cart = {{ clients = {CLIENTS}, carts = 1, think.exponential.mean = '200ms' }}
+workload.settings_every = '500ms'
 {}
 [[fault]]
 {fault}",

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use cartwheel_cli::output::{print_progress, report_failure};
 use cartwheel_http::Connection;
 use cartwheel_node::data::PropsLine;
-use cartwheel_node::{AdminAnswer, AdminError, CallerTls, ClusterReport, Stream};
+use cartwheel_node::{AdminAnswer, AdminError, Applied, CallerTls, ClusterReport, Stream};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::uri::Authority;
 use http::{Method, Request, Response};
@@ -330,11 +330,11 @@ impl Client {
         })
     }
 
-    /// Sends a request that the node may reject. A rejection is returned as the inner error.
-    pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>> {
+    /// Sends a change of users or types. A rejection is returned as the inner error.
+    pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<Applied, String>> {
         let response = self.send(Method::POST, path, to_json(body)).await?;
         if response.status().is_success() {
-            return Ok(Ok(()));
+            return self.decode(&response).map(Ok);
         }
 
         match serde_json::from_slice::<AdminError>(response.body()) {

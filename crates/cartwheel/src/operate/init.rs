@@ -10,6 +10,7 @@ mod host;
 mod next_steps;
 mod nodes;
 mod probe;
+mod revocation_lists;
 mod server_lines;
 mod templates;
 
@@ -244,6 +245,7 @@ fn change_nodes(args: &Args) -> Result<String> {
         balancer.relist(&mut changes, &existing, &added, old.as_ref())?;
         balancer.add_missing(&mut changes, &read(&dir.join(CA))?, &members)?;
     }
+    revocation_lists::keep(&mut changes, &existing, &members)?;
     let previous = changes.apply()?;
     Ok(next_steps::after_change(
         dir,
@@ -333,6 +335,7 @@ fn renew(args: &Args) -> Result<String> {
         }
     }
 
+    revocation_lists::keep(&mut changes, &nodes, &nodes)?;
     let previous = changes.apply()?;
     Ok(next_steps::after_renewal(
         dir,

@@ -5,16 +5,17 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail};
 use cartwheel_cli::files::keep_new_files_private;
-use cartwheel_cli::output::{CommandResult, print_success, spinner, warn};
+use cartwheel_cli::output::{CommandResult, print_progress, print_success, spinner, warn};
 use cartwheel_core::membership::base_name;
-use cartwheel_node::{RestoreTarget, Settings};
+use cartwheel_node::{RestoreTarget, RestoredAccess, Settings};
 
 use super::serve::environment;
 use crate::common::backup_folder::{Manifest, member_folder};
 
 pub const WHOLE_CLUSTER: &str = "\
 To restore a whole cluster, stop all nodes and restore each of them before starting any. This undoes
-all writes and deletes since the backup. For the backup `monday` of `cartwheel dev --data /tmp/carts`,
+all writes and deletes since the backup. Users and revocations keep their later changes if the old data
+is beside the new. For the backup `monday` of `cartwheel dev --data /tmp/carts`,
 this keeps the old data beside the new, and stops at the first error:
 
   (
@@ -94,8 +95,11 @@ pub fn run(args: &Args) -> CommandResult {
     }
 
     let bar = spinner("copying and verifying");
-    cartwheel_node::restore(&settings, &backup, identity)?;
+    let access = cartwheel_node::restore(&settings, &backup, identity)?;
     drop(bar);
+    if access.is_restricted {
+        report_access(&access, &settings.file.data);
+    }
 
     let backup = backup.display();
     let data = settings.file.data.display();
@@ -103,6 +107,29 @@ pub fn run(args: &Args) -> CommandResult {
         "{backup} was restored to {data}; start the node, or, if you are restoring the whole cluster, \
          restore all others first"
     ))
+}
+
+fn report_access(access: &RestoredAccess, data: &Path) {
+    const WHAT: &str = "users, passwords, grants and revoked certificates";
+    let sources = access.old_directories.iter().chain(&access.newer_backups);
+    let sources = Vec::from_iter(sources.map(|path| path.display().to_string())).join(", ");
+
+    if access.old_directories.is_empty() {
+        warn(&format!(
+            "the old data directory is not beside {}, so {WHAT} go back to those in {}. Unless a member that was \
+             not restored knows later changes, withdraw any access again before you admit clients",
+            data.display(),
+            if sources.is_empty() {
+                "the backup"
+            } else {
+                &sources
+            }
+        ));
+    } else {
+        print_progress(&format!(
+            "{WHAT} keep the changes since the backup that are in {sources}"
+        ));
+    }
 }
 
 /// Returns the name that `node` has in the backup, which may include a generation, as in `n4~2`.

@@ -65,6 +65,7 @@ mod pb_killed;
 mod pb_limits;
 mod pb_security;
 mod plain_data;
+mod procedures;
 mod recorded;
 mod refused;
 mod reload;

@@ -38,14 +38,20 @@ fn succeeds(node: &Node, line: &str) -> String {
 }
 
 fn fails_and_changes_nothing(node: &Node, cases: &[(&str, &str)]) {
-    let before: Value = node.get_page("security");
+    // A user whose grant is refused is removed again, which the cluster remembers.
+    let in_force = || {
+        let mut report: Value = node.get_page("security");
+        report["removed"].take();
+        report
+    };
+    let before = in_force();
     for (line, why) in cases {
         let (is_done, output) = security(node, line);
         assert!(
             !is_done && output.contains(why) && !output.contains(SECRET),
             "{line}: {output}"
         );
-        assert_eq!(node.get_page::<Value>("security"), before, "{line}");
+        assert_eq!(in_force(), before, "{line}");
     }
 }
 

@@ -175,7 +175,7 @@ impl OpenConnections {
 }
 
 /// Returns a list of the authority in `dir` that revokes `certificates`, and has expired.
-fn expired_list(dir: &Path, certificates: &[&Path]) -> String {
+pub fn expired_list(dir: &Path, certificates: &[&Path]) -> String {
     let read = |path: &Path| fs::read_to_string(path).expect("a file");
     let key = rcgen::KeyPair::from_pem(&read(&dir.join("ca.key"))).expect("a key");
     let issuer = rcgen::Issuer::from_ca_cert_pem(&read(&dir.join("ca.pem")), key).expect("an authority");
@@ -217,6 +217,12 @@ fn one_command_revokes_a_certificate_on_all_nodes() {
     shop.refuses(
         "admin security revoke-certificate ca/admin.pem",
         "logs in with that certificate",
+    );
+    shop.run("cert authority staging");
+    shop.run("cert client bob --ca staging -o staging");
+    shop.refuses(
+        "admin security revoke-certificate staging/bob.pem",
+        "would take no access away",
     );
     shop.run("admin security revoke-certificate old/bob.pem");
     open.wait_until_closed();
@@ -452,4 +458,49 @@ fn a_removed_node_hands_over_its_writes_but_learns_no_password() {
         users.contains("bob")
     });
     assert!(!users.contains("alice"), "{users}");
+}
+
+#[test]
+fn the_status_page_counts_what_clients_have_experienced() {
+    let shop = Shop::start(1);
+    let n1 = &shop.members[0];
+    let overview = || {
+        serde_json::from_str::<serde_json::Value>(&n1.admin.get("/status.json").expect("answered").body)
+            .expect("JSON")
+    };
+    let status_of = |client: &Client, method, key, credentials| {
+        let path = format!("/buckets/carts/keys/{key}");
+        Some(
+            client
+                .send(n1.admin.https, method, &path, credentials, "")
+                .ok()?
+                .status,
+        )
+    };
+    shop.run("admin security add-user ann password=milk --from 127.0.0.0/8 --grant riak_kv.put,riak_kv.delete --on any");
+
+    let anonymous = Client::new(&shop.authority, None);
+    assert_eq!(status_of(&anonymous, "DELETE", "answered", None), Some(401));
+    assert_eq!(
+        status_of(&anonymous, "DELETE", "answered", Some("ann:milk")),
+        Some(404)
+    );
+    assert_eq!(status_of(&anonymous, "DELETE", "unanswered", None), Some(401));
+
+    shop.authority.certify_expired("bob", shop.dir.path());
+    assert_eq!(
+        status_of(&shop.client("bob".as_ref()), "DELETE", "expired", None),
+        None
+    );
+    wait_until("both refusals are counted", || {
+        overview()["nodes"]["n1"]["refused"] == serde_json::json!({ "denied": 1, "tls": 1 })
+    });
+    let overview = overview();
+    assert!(
+        overview["findings"]
+            .to_string()
+            .contains("certificate has expired"),
+        "{overview}"
+    );
+    assert_eq!(overview["nodes"]["n1"]["latencies"]["get"]["count"], 0);
 }

@@ -13,7 +13,7 @@ use crate::model::bucket::{Bucket, Props};
 use crate::model::datatype::{Op, RemovedCounts};
 use crate::model::id::{CallId, NodeId, RequestId};
 use crate::model::key::Key;
-use crate::model::membership::{Change, MetadataValue, Plan, PlanError};
+use crate::model::membership::{Change, MetadataChanges, MetadataDigest, Plan, PlanError};
 use crate::model::time::WallTime;
 use crate::model::version::{Context, Dot, Expiry, Policy, Siblings, Value, Version};
 
@@ -69,7 +69,7 @@ pub enum ClientOp {
     },
 }
 
-/// An operator's request. Any node can execute it, because gossip spreads the result.
+/// An operator's request. Any member can execute it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AdminRequest {
     /// The driver's ID for this call, echoed in the [`AdminReply`].
@@ -133,7 +133,10 @@ pub enum AdminOp {
     /// Atomically changes the metadata that every node stores on behalf of its driver.
     SetMetadata {
         /// The name and new value of each entry. `None` removes the entry.
-        changes: Vec<(Vec<u8>, Option<MetadataValue>)>,
+        changes: MetadataChanges,
+        /// The metadata from which the driver has derived the changes. With `None`, they need no majority, and
+        /// outrank concurrent ones.
+        base: Option<MetadataDigest>,
     },
     /// Stages an increase of N.
     StageN {
@@ -148,14 +151,31 @@ pub enum AdminOp {
     },
 }
 
+impl AdminOp {
+    /// Returns whether this changes properties, bucket types or metadata, rather than the membership.
+    pub fn changes_settings(&self) -> bool {
+        !matches!(
+            self,
+            Self::Stage { .. }
+                | Self::StageN { .. }
+                | Self::Clear
+                | Self::Plan
+                | Self::Commit { .. }
+                | Self::Cancel { .. }
+        )
+    }
+}
+
 /// The response to an [`AdminRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AdminReply {
     /// The call that this answers.
     pub call: CallId,
     /// The current or just committed plan, or `None` if nothing is staged. Changes to properties, bucket
-    /// types and metadata also return `None`, once they are in effect on this node and saved to its disk.
+    /// types and metadata also return `None`, once a majority has saved them.
     pub result: Result<Option<Plan>, PlanError>,
+    /// The active members that have not confirmed such a change, because they are unreachable.
+    pub unreached: Vec<NodeId>,
 }
 
 /// The conditions for a get to succeed, named as in Riak.

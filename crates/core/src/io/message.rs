@@ -130,7 +130,11 @@ pub enum MembershipMessage {
     Digest { digest: ClusterDigest, ready: bool },
     /// The sender's cluster state, which a receiver in the same cluster merges into its own. `ready` is as in
     /// `Digest`.
-    State { cluster: Arc<Cluster>, ready: bool },
+    State {
+        cluster: Arc<Cluster>,
+        ready: bool,
+        receipt: Receipt,
+    },
     /// A `Digest` with three additional fields. `whole` is whether the sender is also caught up, holding all
     /// the data that it should. `mine` is the mark of its store, and `yours` is the highest mark that it
     /// remembers for the receiver's store.
@@ -145,6 +149,16 @@ pub enum MembershipMessage {
     /// ([`PeerAdmission`](crate::model::membership::PeerAdmission)). The node's own driver creates this
     /// message on the peer's behalf.
     Occupied(BootConflict),
+}
+
+/// The part of a [`State`](MembershipMessage::State) in a [change of settings](crate::machines::settings).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Receipt {
+    None,
+    /// The receiver is to save the merged state, and then reply with `Given`.
+    Wanted,
+    /// The sender serves, and has these settings on its disk.
+    Given,
 }
 
 /// A message between the first home of a deleted key and any other member. The first home chooses `op`, and

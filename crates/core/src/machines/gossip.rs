@@ -9,6 +9,7 @@
 
 mod peers;
 mod planted_bugs;
+mod receipts;
 mod startup_actions;
 
 use alloc::collections::BTreeSet;
@@ -24,8 +25,8 @@ use crate::env::startup::{PEERS_ASKED_MAX, PeerData, Stage, Startup, is_empty_fo
 use crate::io::boundary::AdminReply;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::Output;
-use crate::io::message::MembershipMessage;
 use crate::io::message::envelope::Message;
+use crate::io::message::{MembershipMessage, Receipt};
 use crate::io::storage::request::StorageOp;
 use crate::model::flaw::Flaw;
 use crate::model::id::{CallId, NodeId};
@@ -44,16 +45,25 @@ const FAN_OUT: usize = 3;
 const FAST_GOSSIP_FACTOR: u32 = 8;
 
 pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>, PlanError>) {
-    cx.out.push(Output::AdminReply(AdminReply { call, result }));
+    cx.out.push(Output::AdminReply(AdminReply {
+        call,
+        result,
+        unreached: Vec::new(),
+    }));
 }
 
 pub(crate) fn send_state(cx: &mut Cx, node: NodeId) {
+    send_state_with(cx, node, Receipt::None);
+}
+
+fn send_state_with(cx: &mut Cx, node: NodeId, receipt: Receipt) {
     let cluster = Arc::clone(&cx.env.cluster);
     cx.send(
         node,
         Message::Membership(MembershipMessage::State {
             cluster,
             ready: cx.startup.is_serving(),
+            receipt,
         }),
     );
 }
@@ -68,8 +78,14 @@ pub(crate) struct Gossip {
     has_news: bool,
     saved: SavedState,
     saving: Option<SavedState>,
+    has_failed_to_save: bool,
     /// The number of changes to the state since this node started.
     revision: u64,
+    /// The revision in which the settings or the turn last changed.
+    settings_revision: u64,
+    turn_seen_at: Instant,
+    /// The peers that wait until the settings are on disk.
+    owed_receipts: BTreeSet<NodeId>,
     unanswered_calls: Vec<UnansweredCall>,
     /// Whether this node leaves as soon as its running requests have finished. It rejects new ones, or it
     /// might never be idle.
@@ -212,6 +228,12 @@ impl Gossip {
         self.on_changed(cx, &before, &after);
 
         self.revision += 1;
+        if !after.has_same_settings(&before) {
+            self.settings_revision = self.revision;
+        }
+        if after.turn() != before.turn() {
+            self.turn_seen_at = cx.time();
+        }
         self.has_news = true;
         self.gossip_soon(cx);
 
@@ -413,7 +435,16 @@ impl Gossip {
                 let data = PeerData::reported(ready, whole);
                 self.on_digest(cx, from, digest, data, Some(mine.boot));
             }
-            MembershipMessage::State { cluster, ready } => self.on_state(cx, from, &cluster, ready),
+            MembershipMessage::State {
+                cluster,
+                ready,
+                receipt,
+            } => {
+                self.on_state(cx, from, &cluster, ready);
+                if receipt == Receipt::Wanted {
+                    self.owe_receipt(cx, from);
+                }
+            }
             MembershipMessage::Occupied(conflict) => {
                 let must_yield = cx
                     .startup
@@ -633,6 +664,7 @@ impl Gossip {
     }
 
     pub fn on_saved(&mut self, cx: &mut Cx, is_saved: bool) {
+        self.has_failed_to_save = !is_saved;
         if let Some(state) = self.saving.take()
             && is_saved
         {
@@ -656,6 +688,9 @@ impl Gossip {
         let is_urgent = !self.has_saved_reaping(cx.env) || cx.startup.holds_back_unreplicated_writes();
         if !self.unanswered_calls.is_empty() || (is_saved && is_urgent) {
             self.save(cx);
+        }
+        if is_saved {
+            self.give_receipts(cx);
         }
         self.gossip_soon(cx);
     }
@@ -759,7 +794,7 @@ impl Gossip {
     /// Sends `node` the cluster state, and a digest that matches no state, so that it replies with its own.
     pub fn swap_states(&self, cx: &mut Cx, node: NodeId) {
         send_state(cx, node);
-        self.greet(cx, node, ClusterDigest::default());
+        self.ask_for_state(cx, node);
     }
 
     fn greet(&self, cx: &mut Cx, node: NodeId, digest: ClusterDigest) {

@@ -179,6 +179,9 @@ flaws! {
         ExpiryTakesSiblings = "expiry-takes-siblings",
         /// Listings include an expired value until its node has deleted it.
         ListingsIgnoreExpiry = "listings-ignore-expiry",
+        /// A node changes users and properties on its own, and answers as soon as it has saved them (Cartwheel
+        /// 0.2.0).
+        SettingsWithoutMajority = "settings-without-majority",
     }
 }
 

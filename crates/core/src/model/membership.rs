@@ -20,6 +20,7 @@ pub(crate) mod plan;
 mod plan_risks;
 mod raise;
 mod register;
+mod settings;
 mod staging;
 mod step_reports;
 mod stop;
@@ -31,10 +32,13 @@ pub use self::generation::{Callee, base_name, member_name, next_name};
 pub use self::member::{Contact, LastBoot, Member, MemberStatus, Progress, Share};
 pub use self::members::Members;
 pub use self::metadata::{
-    METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX, Metadata, MetadataError, MetadataValue,
+    METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX, Metadata, MetadataChanges,
+    MetadataError, MetadataValue,
 };
 pub use self::plan::{Change, Departure, Plan, PlanError};
 pub use self::plan_risks::{FOUNDERS_MIN, RemovalRisks, RollCall};
 pub use self::register::Register;
+pub use self::settings::MetadataDigest;
+pub(crate) use self::settings::Turn;
 pub use self::stop::{MemberCondition, StopCheck, StopObstacle};
 pub use self::store_copies::{BootConflict, BootId, NotReadyReason, PeerAdmission, StoreMark};

@@ -15,6 +15,11 @@ impl Machines {
             return;
         }
 
+        if op.changes_settings() && !cx.has(Flaw::SettingsWithoutMajority) {
+            self.settings.start(cx, &mut self.gossip, call, op);
+            return;
+        }
+
         let must_be_saved = op != AdminOp::Plan;
         let me = cx.me();
         let flaw = cx.env.config.flaw;
@@ -50,20 +55,7 @@ fn administer(
         AdminOp::Clear => cluster.clear(me),
         AdminOp::Plan => return cluster.plan().map(Some),
         AdminOp::Commit { shown } => return cluster.commit(me, shown.as_ref(), flaw).map(Some),
-        AdminOp::SetProps { bucket, props } => cluster.set_props(me, bucket, props)?,
-        AdminOp::ResetProps { bucket } => cluster.reset_props(me, &bucket),
-        AdminOp::CreateType { name, props } => {
-            cluster.create_type(me, name, props).map_err(PlanError::Type)?;
-        }
-        AdminOp::ActivateType { name } => cluster.activate_type(&name).map_err(PlanError::Type)?,
-        AdminOp::SetTypeProps { name, props } => {
-            cluster
-                .set_type_props(me, &name, props)
-                .map_err(PlanError::Type)?;
-        }
-        AdminOp::SetMetadata { changes } => {
-            cluster.set_metadata(me, changes).map_err(PlanError::Metadata)?;
-        }
+        op => cluster.change_settings(me, op)?,
     }
     Ok(None)
 }

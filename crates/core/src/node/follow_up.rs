@@ -27,6 +27,9 @@ impl Machines {
             }
         }
 
+        if !self.settings.is_idle() {
+            self.settings.follow_up(cx, &mut self.gossip);
+        }
         self.start_gets_of_listings(cx);
         self.reaper.follow_up(cx, &mut self.gossip);
         if cx.startup.take_save_request() {

@@ -80,6 +80,14 @@ impl Machines {
             Some(inventory) => inventory.on_gossip(cx.env, from, &message),
             None => None,
         };
+        if let MembershipMessage::State {
+            cluster,
+            ready,
+            receipt,
+        } = &message
+        {
+            self.settings.on_state(from, cluster, *ready, *receipt);
+        }
         self.gossip.on_message(cx, from, message);
 
         if let Some(question) = held_question

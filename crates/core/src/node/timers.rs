@@ -78,6 +78,7 @@ impl Machines {
             }
             Timer::Rebuild => self.rebuilder.on_timer(cx),
             Timer::Gossip => self.on_gossip_timer(cx),
+            Timer::Settings => self.settings.on_timer(cx, &self.gossip),
             Timer::Reports => Reports::on_timer(cx),
             Timer::Probe => liveness::on_probe_timer(cx),
             Timer::Listing(call) => self.listings.end(cx, call, ListingError::Timeout),

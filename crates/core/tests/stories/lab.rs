@@ -16,8 +16,9 @@ use cartwheel_core::storage::{StorageCompletion, StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{
-    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientReply, ClientRequest, ClockReading,
-    Config, Event, Input, Key, Node, Outbox, Output, Quorum, ReadOptions, Record, Status, WriteOptions,
+    AdminOp, AdminReply, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientReply, ClientRequest,
+    ClockReading, Config, Event, Input, Key, Node, Outbox, Output, Quorum, ReadOptions, Record, Status,
+    WriteOptions,
 };
 
 const PARTITIONS: u32 = 64;
@@ -40,6 +41,7 @@ pub struct TestCluster {
     replies: BTreeMap<CallId, Result<Answer, ClientError>>,
     /// The parts of each listing, and the error that ended it, if any.
     pub parts: BTreeMap<CallId, Vec<Result<Part, ListingError>>>,
+    pub admin_replies: BTreeMap<CallId, AdminReply>,
     calls: u64,
     /// Nodes that can neither send nor receive messages.
     pub cut: BTreeSet<u64>,
@@ -178,6 +180,7 @@ impl TestCluster {
             messages: VecDeque::new(),
             replies: BTreeMap::new(),
             parts: BTreeMap::new(),
+            admin_replies: BTreeMap::new(),
             calls: 0,
             cut: BTreeSet::new(),
             unsynced: BTreeMap::new(),
@@ -233,14 +236,16 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    pub fn administer(&mut self, node: u64, op: AdminOp) {
+    pub fn administer(&mut self, node: u64, op: AdminOp) -> CallId {
         self.calls += 1;
         let request = AdminRequest {
             call: CallId(self.calls),
             op,
         };
+        let call = request.call;
         self.handle(node, Input::Admin(request));
         self.deliver_messages();
+        call
     }
 
     /// Describes the cluster as `node` sees it, and the number of partitions that each node owns.
@@ -793,11 +798,14 @@ impl TestCluster {
                     self.log.extend(describe::message(node, to.0, &message, lost));
                     self.messages.push_back((node, to.0, message));
                 }
-                Output::AdminReply(reply) => self.log.push(match reply.result {
-                    Ok(Some(plan)) => format!("n{node} plans {} moves", plan.moves().moves.len()),
-                    Ok(None) => format!("n{node} has nothing staged"),
-                    Err(error) => format!("n{node} refuses: {error}"),
-                }),
+                Output::AdminReply(reply) => {
+                    self.log.push(match &reply.result {
+                        Ok(Some(plan)) => format!("n{node} plans {} moves", plan.moves().moves.len()),
+                        Ok(None) => format!("n{node} has nothing staged"),
+                        Err(error) => format!("n{node} refuses: {error}"),
+                    });
+                    self.admin_replies.insert(reply.call, reply);
+                }
                 Output::Contact { .. } => {}
                 Output::StartOver { seen, number } => {
                     self.log.push(format!(

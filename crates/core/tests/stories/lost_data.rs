@@ -88,7 +88,7 @@ fn join(cluster: &mut TestCluster, node: u64) {
 
 fn accept(cluster: &mut TestCluster) {
     let changes = cluster.status(WITNESS).cluster().acceptance_of_loss().unwrap();
-    cluster.administer(WITNESS, AdminOp::SetMetadata { changes });
+    cluster.administer(WITNESS, AdminOp::SetMetadata { changes, base: None });
     assert_eq!(cluster.status(WITNESS).cluster().lost_partitions(), []);
 }
 

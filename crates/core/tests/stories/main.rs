@@ -29,6 +29,7 @@ mod replaced_copies;
 mod retained_tombstones;
 mod schedules;
 mod script;
+mod settings;
 mod siblings;
 mod slow_peers;
 mod stale_data_types;

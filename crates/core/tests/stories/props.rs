@@ -304,6 +304,7 @@ fn setting_properties_succeeds_once_they_are_on_the_disk() {
     cluster.log.clear();
     set(&mut cluster, 2, props.clone());
     set(&mut cluster, 2, props.clone());
+    cluster.advance(SHORT);
     let accepted = cluster
         .log
         .iter()

@@ -142,7 +142,7 @@ impl ScriptRunner {
                     },
                 );
             }
-            ["commit", _] => cluster.administer(node(1), AdminOp::Commit { shown: None }),
+            ["commit", _] => _ = cluster.administer(node(1), AdminOp::Commit { shown: None }),
             ["cluster", _] => state = cluster.show_cluster(node(1)),
             ["disks"] => state = cluster.show_disks(),
             _ => panic!("no such command: {command}"),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Share};
-use cartwheel_core::message::{LinkMessage, MembershipMessage, Message, ReplicaMessage};
+use cartwheel_core::message::{LinkMessage, MembershipMessage, Message, Receipt, ReplicaMessage};
 use cartwheel_core::version::Context;
 use cartwheel_core::{AdminOp, ClientError, ClientOp, Quorum, QuorumKind, WriteOptions};
 
@@ -226,6 +226,7 @@ fn states_that_are_out_of_date_on_arrival_get_one_answer() {
     cluster.is_delayed = |from, to, _| (from, to) == (1, 2);
     for _ in 0..10 {
         let state = MembershipMessage::State {
+            receipt: Receipt::None,
             cluster: Arc::clone(&old),
             ready: true,
         };

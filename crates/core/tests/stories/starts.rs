@@ -2,7 +2,7 @@
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
-use cartwheel_core::message::{MembershipMessage, Message};
+use cartwheel_core::message::{MembershipMessage, Message, Receipt};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Event, Key, Quorum, WriteOptions};
 use std::time::Duration;
@@ -241,6 +241,7 @@ fn a_member_on_a_new_disk_does_not_serve_with_a_state_from_before_its_boot() {
     let mut cluster = TestCluster::new(3);
     cluster.advance(LONG);
     let delayed = MembershipMessage::State {
+        receipt: Receipt::None,
         cluster: cluster.copy_disk(2).cluster,
         ready: true,
     };

@@ -1,13 +1,13 @@
 //! Bucket types, and the metadata that drivers store in the cluster state.
 
-use cartwheel_core::bucket::{Datatype, Props};
+use cartwheel_core::bucket::{Bucket, Datatype, Props};
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
 use cartwheel_core::id::CallId;
 use cartwheel_core::membership::MetadataValue;
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, ClientError, ClientOp, Event, Key, Quorum, ReadOptions, WriteOptions};
 
-use crate::lab::{TestCluster, key_in};
+use crate::lab::{TestCluster, key, key_in};
 use crate::{LONG, SHORT};
 
 fn create(cluster: &mut TestCluster, node: u64) {
@@ -281,6 +281,7 @@ fn a_fallback_does_not_report_that_an_element_of_an_unreachable_home_is_missing(
 fn a_driver_is_told_when_the_metadata_has_changed() {
     let mut cluster = TestCluster::new(5);
     let keep = |value: Option<MetadataValue>| AdminOp::SetMetadata {
+        base: None,
         changes: vec![(b"user".to_vec(), value)],
     };
     let metadata_changes =
@@ -294,9 +295,14 @@ fn a_driver_is_told_when_the_metadata_has_changed() {
             Some(&b"alice"[..])
         );
     }
-    cluster.administer(3, keep(Some(MetadataValue(b"alice".to_vec()))));
+    let bucket = Bucket::of(&key());
+    cluster.administer(3, AdminOp::ResetProps { bucket });
     cluster.advance(LONG);
-    assert_eq!(metadata_changes(&cluster), 5, "the metadata has not changed");
+    assert_eq!(
+        metadata_changes(&cluster),
+        5,
+        "a turn is not the driver's metadata"
+    );
     cluster.administer(3, keep(None));
     cluster.advance(LONG);
     assert_eq!(metadata_changes(&cluster), 10);
@@ -320,7 +326,7 @@ fn requests_during_a_start_are_refused_if_the_users_have_changed() {
     let early = get_during_start_on_new_disk(&mut cluster);
     assert!(cluster.reply(early).unwrap().is_ok(), "there are no users");
     let changes = vec![(b"user".to_vec(), Some(MetadataValue(b"alice".to_vec())))];
-    cluster.administer(2, AdminOp::SetMetadata { changes });
+    cluster.administer(2, AdminOp::SetMetadata { changes, base: None });
     cluster.advance(LONG);
     let early = get_during_start_on_new_disk(&mut cluster);
     assert_eq!(cluster.reply(early), Some(&Err(ClientError::NotAMember)));

@@ -175,6 +175,12 @@ pub fn ignored_keys(scenario: &ScenarioFile) -> Ignored {
     if workload.ledger_every.is_some_and(|every| !every.is_zero()) {
         ignore("workload.ledger_every", "only the simulator has the ledger");
     }
+    if workload.settings_every.is_some_and(|every| !every.is_zero()) {
+        ignore(
+            "workload.settings_every",
+            "runs on real nodes do not set properties",
+        );
+    }
     ignored
 }
 

@@ -23,11 +23,12 @@ use cartwheel_core::listing::{
     Scan, Span,
 };
 use cartwheel_core::membership::{
-    Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue, Plan,
-    Progress, Register, Share,
+    Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataDigest,
+    MetadataValue, Plan, Progress, Register, Share,
 };
 use cartwheel_core::message::{
-    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
+    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, Receipt, ReplicaError,
+    ReplicaMessage,
 };
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::replica::{HintTotal, UpdateError, WriteContent};

@@ -14,6 +14,7 @@ mod listings;
 mod pages;
 mod read_buffer;
 mod recipient;
+mod security;
 pub mod simulated;
 mod stream;
 mod types;
@@ -26,9 +27,11 @@ use std::time::Duration;
 
 #[cfg(test)]
 pub(crate) use admin::ROUTES;
+use cartwheel_riak::ErrorCode;
 use cartwheel_riak::http::{Call, PropsVerb, Refusal, Response, refused, request_id};
 use cartwheel_riak::limits::HEADERS_MAX;
 use cartwheel_riak::serve::http::{self as serve, ListingCall};
+use http::header::AUTHORIZATION;
 use http::request::Parts;
 use http::{Method, Request};
 use hyper::body::{Body, Incoming};
@@ -50,7 +53,7 @@ use crate::clients::memory::NoMemory;
 use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
 use crate::runtime;
 use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization, Scope};
-use crate::tls::{Stream, Transport};
+use crate::tls::{Proof, Stream, Transport};
 use crate::util::connection_limiter::{ConnectionState, EVICTED};
 use crate::util::socket::ClientSocket;
 
@@ -233,8 +236,21 @@ impl ClientApi {
         let (head, body) = request.into_parts();
         client.memory.begin_request(!body.is_end_stream());
         let mut body = RequestBody::new(&head, body);
+        let has_credentials = head.headers.contains_key(AUTHORIZATION);
+        if has_credentials {
+            self.rejections
+                .challenges
+                .on_credentials(client.origin.address, &head);
+        }
+
         let (mut response, state) = self.respond(&head, &mut body, client).await;
-        if let Some(code) = response.error_code()
+        let may_answer = !has_credentials && client.origin.proof == Proof::NoCertificate;
+        if may_answer && response.error_code() == Some(ErrorCode::Denied) {
+            self.rejections
+                .challenges
+                .add(client.origin.address, &head, is_about_data(&head));
+            self.rejections.count_unanswered_challenges();
+        } else if let Some(code) = response.error_code()
             && pages::action(&head) != Some(Action::Probe)
         {
             self.rejections.count_request(code);
@@ -297,7 +313,9 @@ impl ClientApi {
         origin: &Origin,
     ) -> Result<ApiResponse, RequestFailure> {
         let action = match (head.method.as_str(), path) {
-            ("GET", "cluster" | "cluster/health" | "cluster/backups") => Action::Monitor,
+            ("GET", "cluster") => Action::ShowCluster,
+            ("GET", "cluster/health" | "cluster/backups") => Action::Monitor,
+            ("GET", "status") | ("POST", "backups/record") => Action::OrganizeBackup,
             _ => Action::Administer,
         };
         principal.authorize(&Access::to(action))?;

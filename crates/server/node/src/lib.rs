@@ -35,9 +35,9 @@ mod util;
 pub use admin::backups;
 pub use admin::capacity;
 pub use admin::cluster::{
-    AcceptedLoss, AdminAnswer, BalanceReport, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
-    CommitRequest, Liveness, MemberReport, MemberState, MoveReport, PlanReport, RaiseRequest, RingPhase,
-    RingReport, TransferReport,
+    AcceptedLoss, AdminAnswer, Applied, BalanceReport, CancelRequest, ChangeKind, ChangeReport,
+    ClusterReport, CommitRequest, Liveness, MemberReport, MemberState, MoveReport, PlanReport, RaiseRequest,
+    RingPhase, RingReport, TransferReport,
 };
 pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};
@@ -66,7 +66,7 @@ pub use health::{CheckReport, CheckState, Health, HealthReport, Phase};
 pub use http::simulated;
 pub use lifecycle::check::check;
 pub use lifecycle::restore::{
-    RestoreError, RestoreTarget, preview_read_back, read_back, restore, restore_as_empty,
+    RestoreError, RestoreTarget, RestoredAccess, preview_read_back, read_back, restore, restore_as_empty,
 };
 pub use lifecycle::running::RunningNode;
 pub use lifecycle::serve::{ServeError, block_on, serve};
@@ -87,6 +87,6 @@ pub use telemetry::machine::MemoryReport;
 pub use telemetry::panics::log_panics;
 pub use telemetry::rejections::RejectionReport;
 pub use tls::{
-    ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateId, CertificateReport,
-    Revocation, Stream, TlsFileError, crypto_provider, hosts_of, tls_cause,
+    Authorities, ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateId,
+    CertificateReport, Revocation, Stream, TlsFileError, crypto_provider, hosts_of, tls_cause,
 };

@@ -214,6 +214,10 @@ pub(crate) struct RunningRequest<'a> {
 }
 
 impl RunningRequest<'_> {
+    pub fn discard(mut self) {
+        self.is_finished = true;
+    }
+
     pub fn finish(mut self, result: &Result<Answer, ClientError>) {
         self.is_finished = true;
         let metrics = self.metrics;

@@ -7,6 +7,7 @@
 //! - `file` reads the file, and `shared` reads the cluster state.
 //! - `operators` runs operator commands, and `report` shows their result.
 //! - `safeguards` refuses the commands that need to be forced.
+//! - `withdrawals` takes access away without a majority.
 //! - `password` creates and verifies password hashes, and `checks` limits concurrent verifications.
 //! - `required_permissions` lists the permissions for each kind of request, and `access` classifies requests.
 //! - `gate` authenticates clients before the API serves them.
@@ -30,6 +31,7 @@ mod required_permissions;
 mod safeguards;
 mod shared;
 mod user_certificates;
+mod withdrawals;
 
 #[cfg(test)]
 pub(crate) mod in_process;
@@ -51,5 +53,6 @@ pub(crate) use gate::{Denial, DenialReason, Gate, Login, Origin, Principal};
 pub(crate) use policy::{Scope, means_any_type};
 pub(crate) use reauthorization::Reauthorization;
 pub(crate) use required_permissions::Action;
-pub(crate) use safeguards::{Ports, Safeguards};
-pub(crate) use shared::{SharedPolicy, saved_setting, without_users};
+pub(crate) use safeguards::Ports;
+pub(crate) use shared::{SharedPolicy, is_about_access, saved_setting, without_users};
+pub(crate) use withdrawals::as_withdrawal;

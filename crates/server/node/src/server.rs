@@ -30,7 +30,7 @@ pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
 use bytes::Bytes;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::import::Target;
-use cartwheel_core::membership::Metadata;
+use cartwheel_core::membership::Cluster;
 use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now};
@@ -129,7 +129,7 @@ pub(crate) enum NodeRequest {
     PreferenceList(Key, oneshot::Sender<Vec<RpbBucketKeyPreflistItem>>),
     /// The response is `None` if clients cannot use the type.
     Props(Owner, oneshot::Sender<Result<Option<OwnerProps>, AdminError>>),
-    Metadata(oneshot::Sender<Metadata>),
+    State(oneshot::Sender<Cluster>),
     Types(oneshot::Sender<Result<Vec<TypeReport>, AdminError>>),
     OwnProps(oneshot::Sender<Vec<PropsLine>>),
     ImportTargets(Vec<Key>, oneshot::Sender<Vec<Target>>),
@@ -329,7 +329,8 @@ impl Server {
 
     fn is_drained(&self, deadline: Instant) -> bool {
         let status = self.node.status();
-        let idle = status.requests_running() == 0 && status.storage_in_flight() == 0;
+        let idle =
+            status.requests_running() == 0 && status.storage_in_flight() == 0 && self.admin_calls.is_empty();
         // Without a cluster state, the next start could not serve until it had heard from its peers.
         let would_forget_cluster = self.awaits_first_save && status.serves();
         (idle && !would_forget_cluster) || self.clock.now().monotonic >= deadline
@@ -400,7 +401,7 @@ impl Server {
             NodeRequest::Admin(op, answer) => self.on_operator_request(op, answer),
             NodeRequest::PreferenceList(key, answer) => drop(answer.send(self.preference_list_of(&key))),
             NodeRequest::Props(owner, answer) => drop(answer.send(self.props_of(&owner))),
-            NodeRequest::Metadata(answer) => drop(answer.send(self.node.status().cluster().metadata.clone())),
+            NodeRequest::State(answer) => drop(answer.send(self.node.status().cluster().clone())),
             NodeRequest::Types(answer) => drop(answer.send(self.type_reports())),
             NodeRequest::OwnProps(answer) => {
                 let status = self.node.status();
@@ -452,6 +453,7 @@ impl Server {
             key,
             op,
             timeout,
+            ..
         } = step;
         let call = self.next_call();
         self.calls.insert(call, (key.clone(), answer));

@@ -3,8 +3,8 @@
 //! The rest of the node sees a [`Stream`], which may or may not be encrypted, and a [`Proof`] of the other
 //! side's identity.
 
+mod authorities;
 mod caller;
-mod client_verifier;
 mod configs;
 mod error_text;
 mod expiry;
@@ -12,15 +12,18 @@ mod files;
 mod proof;
 mod renewal;
 mod revocation;
+mod revocation_list;
 mod revocation_lists;
 mod transport;
 mod verified;
+mod verifier;
 mod withdrawals;
 
 use std::collections::BTreeMap;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use authorities::Authorities;
 pub use caller::{CallerIdentity, CallerTls};
 pub use error_text::tls_cause;
 pub use expiry::{CertificateReport, WARNING_DAYS as CERTIFICATE_WARNING_DAYS};
@@ -55,6 +58,31 @@ impl Certificates {
         let mut reports = [self.peers.report(), self.clients.report()].concat();
         reports.sort_by_key(|report| !report.is_own());
         reports
+    }
+
+    pub fn authorities(&self) -> Authorities {
+        let mut authorities = Authorities::default();
+        for configs in [&self.peers, &self.clients]
+            .into_iter()
+            .filter_map(Transport::configs)
+        {
+            if let Some(verifier) = &configs.verifier {
+                authorities.add(&verifier.lists);
+            }
+        }
+        authorities
+    }
+
+    /// Returns a checksum of what the revocation lists revoke, or `None` without TLS.
+    pub fn checksum_of_lists(&self) -> Option<u32> {
+        let configs = [&self.peers, &self.clients].map(Transport::configs);
+        let verifiers = configs
+            .iter()
+            .flatten()
+            .filter_map(|configs| configs.verifier.as_ref());
+        verifiers.fold(None, |checksum, verifier| {
+            Some(verifier.lists.add_to_checksum(checksum.unwrap_or(0)))
+        })
     }
 
     /// Returns the certificate that each node shows its peers, as far as this one, called `own`, knows.

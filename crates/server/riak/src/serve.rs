@@ -60,6 +60,8 @@ pub struct Step {
     pub key: Key,
     pub op: ClientOp,
     pub timeout: Option<Duration>,
+    /// Whether this is a read that the client has not asked for, so that its success is not that of a request.
+    pub is_part_of_write: bool,
 }
 
 impl Step {
@@ -69,6 +71,14 @@ impl Step {
             key: key.clone(),
             op,
             timeout,
+            is_part_of_write: false,
+        }
+    }
+
+    fn part_of_write(self) -> Self {
+        Self {
+            is_part_of_write: true,
+            ..self
         }
     }
 
@@ -285,7 +295,7 @@ pub async fn update(
         return Ok(changed);
     }
 
-    let get = Step::new(node.new_request_id(), key, read, timeout);
+    let get = Step::new(node.new_request_id(), key, read, timeout).part_of_write();
     let Ok(found) = get.run(node).await else {
         // An error would suggest that the update failed.
         return Ok(changed);

@@ -110,6 +110,7 @@ impl Oracle {
         verdict: &Verdict,
     ) {
         self.ring_converge.finish(snapshot, &mut self.findings);
+        self.settings.finish(snapshot, &mut self.findings);
         self.operator_acts
             .finish(snapshot, &self.known.losses, &mut self.findings);
         let is_hit = |node| self.known.losses.has_lost(node) || self.in_doubt.contains(node);

@@ -70,6 +70,7 @@ impl Oracle {
             }
             Input::Admin(request) => {
                 self.operator_acts.on_request(snapshot, node, request);
+                self.settings.on_request(snapshot, node, request);
                 self.facts.service.on_admin_request();
                 self.expiry.on_admin_request(&request.op);
                 self.listing.on_admin_request(snapshot, node, &request.op);

@@ -7,4 +7,5 @@ pub(crate) mod operator_acts;
 pub(crate) mod placement;
 pub(crate) mod ring_converge;
 pub(crate) mod ring_steps;
+pub(crate) mod settings;
 pub(crate) mod staged_changes;

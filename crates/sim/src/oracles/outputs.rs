@@ -86,6 +86,7 @@ impl Oracle {
             }
             Output::AdminReply(reply) => {
                 self.operator_acts.on_reply(snapshot, node, reply);
+                self.settings.on_reply(snapshot, node, reply, &mut self.findings);
                 self.saved_state
                     .on_admin_reply(snapshot, node, reply, &mut self.findings);
             }

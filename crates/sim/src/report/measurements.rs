@@ -85,7 +85,7 @@ pub struct Measurements {
     /// How often a node started to suspect a peer that was not down, paused or cut off from it. `None` in the
     /// leader-based design.
     pub false_suspicions: Option<u64>,
-    /// The mean time from a property change until all running members have the same cluster state.
+    /// The mean time from a change of properties, or the commit of a new weight, until all running members know it.
     pub spread_us: Option<u64>,
     /// The mean number of entries in the vector clocks that successful gets returned.
     pub clock_entries_mean: Option<f64>,

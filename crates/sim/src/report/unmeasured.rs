@@ -37,7 +37,10 @@ const REASONS: [(&[&str], &str); 19] = [
         &["detect_all_us"],
         "no node was stopped for long enough that all members suspected it",
     ),
-    (&["spread_us"], "no change of properties reached all members"),
+    (
+        &["spread_us"],
+        "no change of properties or weights reached all members",
+    ),
     (&["ring_change_us"], "no ring change ended"),
     (&["settle_needed_us"], "the run is not red for lack of time"),
     (&["elections"], "only the leader-based design has elections"),

@@ -178,7 +178,7 @@ impl Simulator<'_> {
         if !self.clients.is_quiet() || !self.ledger.is_quiet() || self.is_application_busy() {
             waiting.push(Work::other("clients are waiting"));
         }
-        if !self.operator.is_idle() {
+        if !self.operator.is_idle() || self.operator.has_waiting_administrator(&self.nodes) {
             waiting.push(Work::other("operators are waiting"));
         }
 

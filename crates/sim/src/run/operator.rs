@@ -1,5 +1,6 @@
 //! Simulated operators, who change the membership, N and properties. They retry each step until it succeeds.
 
+mod administrators;
 mod membership;
 mod plans;
 pub(crate) mod settings;
@@ -12,6 +13,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Departure};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 
+use self::administrators::Administrators;
 use self::membership::MembershipTask;
 use self::plans::PlanTask;
 use self::settings::{SettingState, SettingTask, bucket_of, setting_of};
@@ -35,6 +37,7 @@ pub(crate) struct Operator {
     tasks: Vec<MembershipTask>,
     plans: Vec<PlanTask>,
     settings: Vec<SettingTask>,
+    administrators: Option<Administrators>,
     /// The joining nodes of cancelled changes, which do not remain members.
     dismissed: BTreeSet<NodeId>,
     /// Whether operators hold back restarts, commits and cancels that the cluster reports as risky.
@@ -64,6 +67,12 @@ impl Operator {
         }
     }
 
+    pub fn has_waiting_administrator(&self, nodes: &Nodes) -> bool {
+        self.administrators
+            .as_ref()
+            .is_some_and(|administrators| administrators.is_waiting(nodes))
+    }
+
     pub fn is_idle(&self) -> bool {
         self.tasks.iter().all(MembershipTask::is_done)
             && self.plans.iter().all(|task| task.is_done)
@@ -81,7 +90,16 @@ impl Simulator<'_> {
         if operator.is_careful && needs_unreachable_node(console.nodes, node, &request.op) {
             return;
         }
+
+        let is_reshare = matches!(request.op, AdminOp::Commit { .. })
+            && self.nodes[node].status().is_some_and(|status| {
+                let mut staged = status.cluster().staged.value.values();
+                staged.any(|change| matches!(change, Change::Reshare(_)))
+            });
         self.handle(node, Input::Admin(request));
+        if is_reshare {
+            self.meter.on_change(self.queue.now(), node, &self.nodes);
+        }
     }
 
     /// Offers a reply to all tasks. At most one is waiting for it.
@@ -89,6 +107,9 @@ impl Simulator<'_> {
         let (operator, mut console) = self.console();
         operator.on_membership_reply(&mut console, reply);
         operator.on_setting_reply(&mut console, reply);
+        if let Some(administrators) = &mut operator.administrators {
+            administrators.on_reply(&mut console, reply);
+        }
         for dead in operator.on_plan_reply(&mut console, reply) {
             self.destroy(NodeIndex::from_id(dead));
         }
@@ -172,6 +193,15 @@ impl Simulator<'_> {
             .log
             .note(origin, Err("the node never accepted the change"));
         self.add_setting_task(node, op, Some(origin));
+    }
+
+    pub fn start_administrators(&mut self) {
+        let (operator, mut console) = self.console();
+        operator.administrators = Administrators::start(&mut console);
+    }
+
+    pub fn on_administrator_timer(&mut self, index: usize, timer: u32) {
+        self.operate(|operator, console| operator.administrators.as_mut()?.on_timer(console, index, timer));
     }
 
     pub fn request_bucket_ttls(&mut self) {

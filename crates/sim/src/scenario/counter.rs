@@ -147,6 +147,10 @@ pub enum Counter {
     Scans,
     /// See [`Fault::SetType`](crate::scenario::Fault::SetType).
     TypesSet,
+    /// An administrator of `settings_every` changed a user, a grant or a property.
+    SettingsChanged,
+    /// Two nodes in a row served such a change, but did not acknowledge it.
+    SettingsFailed,
     /// A client listed all keys of a bucket, or all buckets.
     Listings,
     /// A listing failed.

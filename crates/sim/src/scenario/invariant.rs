@@ -68,6 +68,8 @@ pub enum Invariant {
     JournalTruth,
     /// Encoding data for a peer, a disk or a client does not change it.
     CodecTruth,
+    /// An acknowledged change of users or properties is in force, until a later one replaces it.
+    SettingsHold,
 }
 
 impl Invariant {
@@ -76,7 +78,8 @@ impl Invariant {
 
     /// Returns whether this is a protocol invariant of every run. `Merged` applies only to data types,
     /// `NoUndo` to single-value buckets, `Expires` to scenarios with expiry, `LinksFlow` to those with
-    /// connections, and `Deadline` to those without. `JournalTruth` and `CodecTruth` are about formats rather
+    /// connections, `Deadline` to those without, and `SettingsHold` to those that change settings.
+    /// `JournalTruth` and `CodecTruth` are about formats rather
     /// than the protocol.
     pub fn is_universal(self) -> bool {
         !matches!(
@@ -88,6 +91,7 @@ impl Invariant {
                 | Self::Deadline
                 | Self::JournalTruth
                 | Self::CodecTruth
+                | Self::SettingsHold
         )
     }
 
@@ -116,6 +120,7 @@ impl Invariant {
             Self::Deadline => "needs a write, and no `connections`",
             Self::JournalTruth => "no node stopped",
             Self::CodecTruth => "no node ran",
+            Self::SettingsHold => "no change of users or properties was acknowledged",
             Self::AtRest => "needs `rest`, and a cluster that converges",
         }
     }
@@ -168,6 +173,7 @@ impl Invariant {
                 "A journal returned different data than was written, or misreported its damage"
             }
             Self::CodecTruth => "Data changed when it was encoded for a peer, a disk or a client",
+            Self::SettingsHold => "An acknowledged change of users or properties was not in force",
             Self::Bounded => "The metadata of a key grows with its use",
             Self::AtRest => "Nodes keep changing or sending data although there is nothing left to do",
         }

@@ -183,6 +183,7 @@ impl ScenarioFile {
                 workload.conditional_every.is_some_and(|every| every > 0),
             ),
             ("workload.ledger_every", is_on(workload.ledger_every)),
+            ("workload.settings_every", is_on(workload.settings_every)),
             (
                 "nemesis.follow_up",
                 self.nemesis

@@ -57,6 +57,8 @@ pub struct WorkloadSpec {
     pub ledger_every: Option<Span>,
     /// The number of clients that concurrently update and delete each of three more data types in the ledger.
     pub ledger_writers: Option<u32>,
+    /// The mean pause of two administrators between changes of users, grants and the properties of an unused bucket.
+    pub settings_every: Option<Span>,
     /// Which node gets the first attempt of a request. Defaults to any node in the client's zone.
     pub routing: Option<Routing>,
     /// The maximum wait before the first retry. It doubles with each subsequent retry.

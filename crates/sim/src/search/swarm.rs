@@ -155,6 +155,7 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
     );
     workload::draw_decrements(&mut streams.of_swarm_subject(70), &mut scenario);
     pressure::draw_full_disks(&mut streams.of_swarm_subject(61), &mut scenario);
+    buckets::draw_administrators(&mut streams.of_swarm_subject(72), &mut scenario);
     reaping::avoid_idle_scans(&mut scenario);
     load::drop_changes_after_the_end(&mut scenario);
     allow_outage(&mut scenario);

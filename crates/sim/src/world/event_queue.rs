@@ -131,6 +131,11 @@ pub(crate) enum Event {
     SettingTask {
         task: usize,
     },
+    /// An administrator begins a change of the settings, or stops waiting for one.
+    Administrator {
+        index: usize,
+        timer: u32,
+    },
     /// An operator's next attempt to change N.
     PlanTask {
         task: usize,

@@ -136,12 +136,15 @@ async fn create_type(client: &Client, line: &PropsLine) -> Result<Result<(), Str
     };
     let created = client.try_post("/cartwheel/types/create", &request).await?;
     if created.is_err() || line.active != Some(true) {
-        return Ok(created);
+        return Ok(created.map(drop));
     }
 
     let activation = TypeRequest {
         props: Map::new(),
         ..request
     };
-    client.try_post("/cartwheel/types/activate", &activation).await
+    Ok(client
+        .try_post("/cartwheel/types/activate", &activation)
+        .await?
+        .map(drop))
 }

@@ -17,6 +17,8 @@ pub struct CopiedUsers {
     added: usize,
     /// The users and groups that the cluster had, which keep their passwords and groups.
     kept: Vec<String>,
+    /// The users, groups, sources and grants that the cluster has removed, and that stay so.
+    withdrawn: Vec<String>,
 }
 
 impl CopiedUsers {
@@ -28,13 +30,21 @@ impl CopiedUsers {
                 self.kept.join(", ")
             );
         }
+        if !self.withdrawn.is_empty() {
+            text += &format!(
+                "; left out, because they were removed here: {}",
+                self.withdrawn.join(", ")
+            );
+        }
         text
     }
 }
 
 pub async fn copy(client: &Client, backup: &Metadata, summary: &mut Summary) -> Result<()> {
     let here: SecurityReport = client.get(ROUTE).await?;
-    let copy = SecurityCopy::of(backup, &here);
+    let Some(copy) = SecurityCopy::of(backup, &here) else {
+        bail!("{client} does not say which users it has deleted, so they could come back; upgrade it first");
+    };
     if copy.was_enabled && !here.enabled_here {
         let warning =
             "security was on in the backup's cluster, but is off here; run `cartwheel security enable`";
@@ -64,6 +74,7 @@ pub async fn copy(client: &Client, backup: &Metadata, summary: &mut Summary) -> 
     summary.users = Some(CopiedUsers {
         added: copy.added,
         kept: copy.kept,
+        withdrawn: copy.withdrawn,
     });
     Ok(())
 }

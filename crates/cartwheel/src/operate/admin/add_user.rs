@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use cartwheel_cli::output::{print_progress, print_refusal, report_bad_input};
 use cartwheel_node::{Grant, Role, SecurityRequest};
 
@@ -80,6 +80,10 @@ impl Args {
 
         if let Some((permissions, scope)) = self.grant.as_ref().zip(self.on.as_ref()) {
             let scope = arguments::plain(scope)?;
+            ensure!(
+                !scope.contains(','),
+                "--on takes one scope; add the others with `grant`"
+            );
             let mut names = scope.splitn(2, '/').map(str::to_owned);
             requests.push(SecurityRequest::Grant(Grant {
                 permissions: arguments::list(permissions)?,

@@ -1,9 +1,8 @@
 //! `cartwheel admin bucket-type` manages bucket types.
 
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use cartwheel_cli::output::{print_line, print_refusal, print_success, warn};
 use cartwheel_node::data::UserBytes;
 use cartwheel_node::{TypeReport, TypeRequest, describe_ignored_props};
@@ -12,7 +11,6 @@ use serde_json::{Map, Value};
 
 use super::erlang::term;
 use crate::common::client::Client;
-use crate::common::survey::members;
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -36,8 +34,8 @@ pub enum Command {
     Activate {
         /// Name of the bucket type.
         name: String,
-        /// Wait until every member that responds knows the type, for at most a minute.
-        #[arg(long)]
+        /// Wait until every member that responds knows the type, which is the default.
+        #[arg(long, hide = true)]
         wait: bool,
     },
     /// Update the properties of an active bucket type.
@@ -78,13 +76,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
         Command::List => list(client).await,
         Command::Status { name } => status(&name, client).await,
         Command::Create { name, props } => change(CREATE, name, props, client).await,
-        Command::Activate { name, wait } => {
-            let status = change(ACTIVATE, name.clone(), None, client).await?;
-            if wait && status == ExitCode::SUCCESS {
-                wait_until_known(&name, client).await?;
-            }
-            Ok(status)
-        }
+        Command::Activate { name, .. } => change(ACTIVATE, name, None, client).await,
         Command::Update { name, props } => change(UPDATE, name, Some(props), client).await,
     }
 }
@@ -102,45 +94,17 @@ async fn change(action: Action, name: String, props: Option<String>, client: &Cl
     };
     let path = format!("/cartwheel/types/{verb}");
     match client.try_post(&path, &request).await? {
-        Ok(()) => {
+        Ok(applied) => {
+            for member in applied.unreached {
+                warn(&format!(
+                    "{member} does not answer, and gets this change when it returns"
+                ));
+            }
             warn_of_ignored(&request.props);
             print_success(&format!("{name} {done}"))
         }
         Err(why) => print_refusal(&format!("Error {doing} bucket type {name}:\n{why}")),
     }
-}
-
-async fn wait_until_known(name: &str, client: &Client) -> Result<()> {
-    const WAIT_MAX: Duration = Duration::from_mins(1);
-    const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-    let began = Instant::now();
-    for member in members(client).await? {
-        let node = match member.client(client) {
-            Ok(node) => node,
-            Err(why) => {
-                warn(&format!("{} may not know the type yet: {why}", member.name));
-                continue;
-            }
-        };
-
-        let is_it = |known: &TypeReport| known.name == name && known.active;
-        while !node
-            .get::<Vec<TypeReport>>("/cartwheel/types")
-            .await?
-            .iter()
-            .any(is_it)
-        {
-            if began.elapsed() > WAIT_MAX {
-                bail!(
-                    "{} still does not know the type; see `cartwheel cluster status`",
-                    member.name
-                );
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-    Ok(())
 }
 
 async fn list(client: &Client) -> Result<ExitCode> {

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cartwheel_cli::output::{print_line, print_progress, print_refusal, report_bad_input, warn};
-use cartwheel_node::{ClusterReport, Role, SecurityChange, SecurityReport, SecurityRequest};
+use cartwheel_node::{Role, SecurityChange, SecurityReport, SecurityRequest};
 
 use self::tables::{grants, group_table, revocation_table, source_table, user_table, with_name};
 use super::{add_user, arguments};
@@ -28,6 +28,7 @@ pub struct Args {
 #[derive(Clone, Copy, clap::Args)]
 pub struct Force {
     /// Make a change even if it locks people out, leaves a way in, or is overridden by the `security` file.
+    /// Withdraw access even if no majority of the members answers.
     #[arg(long, global = true)]
     force: bool,
 }
@@ -39,25 +40,15 @@ impl Force {
             request,
             force: self.force,
         };
-        // Afterwards, this login may no longer work.
-        let cluster = client.cluster().await;
         let result = client.try_post(ROUTE, &change).await?;
-        if let (Ok(()), Ok(cluster)) = (&result, cluster) {
-            warn_of_absent_members(&cluster);
-        }
-        Ok(result)
-    }
-}
-
-fn warn_of_absent_members(cluster: &ClusterReport) {
-    for member in &cluster.members {
-        if member.status.is_active() && !member.seen.is_alive() {
-            warn(&format!(
-                "{} does not answer. Until it reaches a member that has this change, it admits the same users and \
-                 certificates as before",
-                member.name
-            ));
-        }
+        Ok(result.map(|applied| {
+            for member in applied.unreached {
+                warn(&format!(
+                    "{member} does not answer. Until it reaches a member that has this change, it admits the same \
+                     users and certificates as before"
+                ));
+            }
+        }))
     }
 }
 
@@ -243,8 +234,8 @@ async fn enable(force: Force, client: &Client) -> Result<ExitCode> {
     }
 
     print_progress(
-        &"security is on: as the change propagates, each node refuses plain HTTP, even from operators; use \
-          --node with an https address, and --ca",
+        &"security is on: the nodes refuse plain HTTP, even from operators; use --node with an https address, \
+          and --ca",
     );
     if report.admins.is_empty() {
         print_progress(

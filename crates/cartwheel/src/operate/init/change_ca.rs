@@ -15,7 +15,7 @@ use super::balancers::{self, Balancer};
 use super::certificates::{self, CA, CA_KEY, Signer};
 use super::changes::Changes;
 use super::nodes::{self, Node};
-use super::{next_steps, probe, read};
+use super::{next_steps, probe, read, revocation_lists};
 use crate::operate::cert::{AUTHORITY_DAYS, Authority, Pair};
 
 const OLD: &str = "ca/old.pem";
@@ -82,6 +82,7 @@ pub fn run(dir: &Path, step: Step, days: u32) -> Result<String> {
     for balancer in &balancers {
         balancer.add_missing(&mut change.changes, &ca, &change.nodes)?;
     }
+    revocation_lists::keep(&mut change.changes, &change.nodes, &change.nodes)?;
     let previous = change.changes.apply()?;
     Ok(next_steps::after_ca_step(
         dir,

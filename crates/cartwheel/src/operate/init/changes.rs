@@ -49,7 +49,14 @@ impl Changes {
         self.add(stem.as_ref().with_added_extension("key"), key);
     }
 
+    /// Returns the text that `path` is about to get.
+    pub fn new_text(&self, path: &Path) -> Option<String> {
+        let (_, text) = self.written.iter().find(|(written, _)| written == path)?;
+        Some(text.clone())
+    }
+
     pub fn replace(&mut self, path: impl AsRef<Path>, text: String) {
+        self.written.retain(|(written, _)| written != path.as_ref());
         self.remove(&path);
         self.add(path, text);
     }

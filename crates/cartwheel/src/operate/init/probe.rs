@@ -1,6 +1,6 @@
-//! Asks the running nodes whether a step of a change of the authority has reached them.
+//! Asks the running nodes what their CA files have.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::thread;
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cartwheel_cli::output::warn;
+use cartwheel_node::Authorities;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{
@@ -25,25 +26,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Returns the hosts of the nodes that do not accept `login`, or whose certificate is not from one of the
 /// `authorities`. Warns of each node that it cannot ask.
 pub fn find_outdated(nodes: &[Node], authorities: &str, login: &Pair) -> Result<Vec<String>> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten());
-    let config = ClientConfig::builder_with_provider(cartwheel_node::crypto_provider())
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_client_auth_cert(
-            vec![CertificateDer::from_pem_slice(login.certificate.as_bytes())?],
-            PrivateKeyDer::from_pem_slice(login.key.as_bytes())?,
-        )?;
-    let config = Arc::new(config);
-
+    let config = client_config(authorities, login)?;
     let mut remaining = nodes.to_vec();
     for attempt in 0..ATTEMPTS {
         if attempt > 0 && !remaining.is_empty() {
             thread::sleep(PAUSE);
         }
         for node in std::mem::take(&mut remaining) {
-            match request(&node, config.clone()) {
-                Ok(()) => {}
+            match get(&node, "/health", config.clone()) {
+                Ok(_) => {}
                 Err(error) if is_about_authority(&error) => remaining.push(node),
                 Err(error) => warn(&format!(
                     "{} was not checked: {error}; it must get its files before it serves again",
@@ -55,8 +46,41 @@ pub fn find_outdated(nodes: &[Node], authorities: &str, login: &Pair) -> Result<
     Ok(remaining.iter().map(|node| node.host.to_string()).collect())
 }
 
-/// Waits for a response, because a TLS 1.3 server rejects a certificate only after the handshake.
-fn request(node: &Node, config: Arc<ClientConfig>) -> io::Result<()> {
+/// Asks all nodes at once, so that those that are down delay the command only once.
+pub fn authorities(nodes: &[Node], trusted: &str, login: &Pair) -> Result<Vec<io::Result<Authorities>>> {
+    let config = client_config(trusted, login)?;
+    let ask = |node| {
+        let response = get(node, "/cartwheel/authorities", config.clone())?;
+        match response.split_once("\r\n\r\n") {
+            Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(serde_json::from_str(body)?),
+            _ => Err(io::Error::other(response.lines().next().unwrap_or("no response"))),
+        }
+    };
+
+    Ok(thread::scope(|scope| {
+        let threads = Vec::from_iter(nodes.iter().map(|node| scope.spawn(|| ask(node))));
+        threads
+            .into_iter()
+            .map(|thread| thread.join().expect("a request does not panic"))
+            .collect()
+    }))
+}
+
+fn client_config(authorities: &str, login: &Pair) -> Result<Arc<ClientConfig>> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten());
+    let config = ClientConfig::builder_with_provider(cartwheel_node::crypto_provider())
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_client_auth_cert(
+            vec![CertificateDer::from_pem_slice(login.certificate.as_bytes())?],
+            PrivateKeyDer::from_pem_slice(login.key.as_bytes())?,
+        )?;
+    Ok(Arc::new(config))
+}
+
+/// Returns the whole response. A TLS 1.3 server rejects a certificate only after the handshake, in its place.
+fn get(node: &Node, path: &str, config: Arc<ClientConfig>) -> io::Result<String> {
     let host = node.host.to_string();
     let socket = connect(&host, node.ports.https)?;
     socket.set_read_timeout(Some(TIMEOUT))?;
@@ -66,8 +90,8 @@ fn request(node: &Node, config: Arc<ClientConfig>) -> io::Result<()> {
         ClientConnection::new(config, name).map_err(io::Error::other)?,
         socket,
     );
-    stream.write_all(b"GET /health HTTP/1.0\r\n\r\n")?;
-    stream.read_exact(&mut [0])
+    write!(stream, "GET {path} HTTP/1.0\r\n\r\n")?;
+    io::read_to_string(stream)
 }
 
 fn connect(host: &str, port: u16) -> io::Result<TcpStream> {

@@ -171,7 +171,7 @@ impl Startup {
     /// list of members. The real one differs if an earlier release bootstrapped the cluster, or if the list
     /// contains nodes that joined later.
     pub fn has_assumed_wrong_cluster(&self, env: &Env, theirs: &Cluster, is_peer_serving: bool) -> bool {
-        if env.boot.cluster.is_some() || !env.cluster.has_same_settings(theirs) {
+        if env.boot.cluster.is_some() || !env.cluster.has_same_layout(theirs) {
             return false;
         }
 

@@ -9,8 +9,8 @@ use crate::env::startup::{PeerData, Stage, Verdict};
 use crate::env::write_barrier::WriteBarrier;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::Output;
-use crate::io::message::MembershipMessage;
 use crate::io::message::envelope::Message;
+use crate::io::message::{MembershipMessage, Receipt};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::membership::Cluster;
@@ -145,6 +145,7 @@ impl Gossip {
                     Message::Membership(MembershipMessage::State {
                         cluster: Arc::clone(&latest),
                         ready: false,
+                        receipt: Receipt::None,
                     }),
                 );
             }

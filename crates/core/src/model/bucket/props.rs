@@ -1,11 +1,8 @@
 //! Bucket properties: the number of homes of a key, the default quorums, and the handling of concurrent
 //! versions.
 //!
-//! Properties are part of the cluster state, with one [`Register`] per bucket. If two operators concurrently
-//! set properties of the same bucket, all nodes keep the complete set of one of them. The two sets are never
-//! mixed, because a mix has not been validated.
-//!
-//! [`Register`]: crate::model::membership::Register
+//! Properties are part of the cluster state, with one [`Register`] per bucket. Each change
+//! [builds on the last](crate::machines::settings), so the properties of a bucket are always validated together.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -17,10 +14,9 @@ use super::unknown_props::{OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_MAX, U
 use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
-use crate::model::membership::Cluster;
+use crate::model::membership::{Cluster, Register};
 
-/// The maximum number of buckets with properties. Each side of a network partition enforces the limit
-/// separately, and the merged cluster keeps the properties of both sides even if that exceeds it.
+/// The maximum number of buckets with properties. A merge keeps those of both states, even if that exceeds it.
 pub const PROPS_BUCKETS_MAX: usize = 1_024;
 /// The maximum number of buckets that have ever had properties. The cluster has to remember a reset, or a
 /// stale copy of the properties would undo it. The names from both sides of a network partition must fit into
@@ -203,7 +199,7 @@ impl Props {
     }
 
     /// Validates these properties for a new bucket type, and fills in the defaults.
-    pub(super) fn for_new_type(mut self) -> Result<Self, PropsError> {
+    pub(crate) fn for_new_type(mut self) -> Result<Self, PropsError> {
         if self.write_once == Some(true) && self.datatype.is_some() {
             return unfit("datatype", "Write once buckets must not have datatype defined");
         }
@@ -370,21 +366,22 @@ impl Cluster {
         // Both limits apply, because the type's `n_val` can exceed N after an increase of N was cancelled.
         after.check(n_of_type.unwrap_or(self.homes_per_key()))?;
         after.check(self.homes_per_key())?;
-        if after == before {
-            return Ok(());
+        if after != before {
+            self.check_bucket_count(&bucket, &before)?;
+            self.check_room(&before, &after)?;
         }
-
-        self.check_bucket_count(&bucket, &before)?;
-        self.check_room(&before, &after)?;
         self.write_props(by, bucket, after);
         Ok(())
     }
 
     fn write_props(&mut self, by: NodeId, bucket: Bucket, props: Props) {
-        let mut register = self.props.remove(&bucket).unwrap_or_default();
-        self.record_props_change(&bucket.bucket_type, &bucket.name, &register, &props);
-        register.set(by, props);
-        self.props.insert(bucket, register);
+        let before = match self.props.get(&bucket) {
+            Some(register) => register.clone(),
+            None if props == Props::default() => return,
+            None => Register::default(),
+        };
+        let after = self.next_props(by, &bucket.bucket_type, &bucket.name, &before, props);
+        self.props.insert(bucket, after);
     }
 
     /// Checks that `bucket`, whose properties are `before`, does not become one bucket too many.
@@ -408,9 +405,7 @@ impl Cluster {
     /// Removes all properties of `bucket`, so that those of its type and the defaults of the nodes apply
     /// again.
     pub fn reset_props(&mut self, by: NodeId, bucket: &Bucket) {
-        if self.props_of(bucket) != Props::default() {
-            self.write_props(by, bucket.clone(), Props::default());
-        }
+        self.write_props(by, bucket.clone(), Props::default());
     }
 
     /// Returns the buckets for which last-write-wins has been turned on since `before`. An empty bucket name

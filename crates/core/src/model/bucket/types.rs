@@ -4,10 +4,6 @@
 //! active types, and activation cannot be undone. Types are part of the cluster state. A bucket's properties
 //! override those of its type, which override the node's configuration. The type `default` always exists, has
 //! no properties of its own, and cannot be changed.
-//!
-//! If two operators create the same type on different sides of a network partition, all nodes end up with the
-//! complete set of properties of one of them, never a mix. If the type was activated on either side, it is
-//! active everywhere.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -18,8 +14,7 @@ use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::membership::{Cluster, Register};
 
-/// The maximum number of bucket types in a cluster. Each side of a network partition enforces the limit
-/// separately, and the merged cluster keeps the types of both sides even if that exceeds it.
+/// The maximum number of bucket types in a cluster. A merge keeps those of both states, even if that exceeds it.
 pub const TYPES_MAX: usize = 256;
 /// The maximum length of a bucket type's name. Nodes store and send a type's properties as if they belonged
 /// to a bucket of the type `default`, and the limit for buckets includes the name of their type.
@@ -132,22 +127,21 @@ impl Cluster {
             return Err(TypeError::TooMany { limit: TYPES_MAX });
         }
 
-        if self
-            .types
-            .get(&name)
-            .is_none_or(|created| created.props.value != props)
-        {
-            self.write_type_props(by, name, props);
-        }
+        self.write_type_props(by, name, props);
         Ok(())
     }
 
     /// Lets clients use the type. This cannot be undone.
-    pub fn activate_type(&mut self, name: &[u8]) -> Result<(), TypeError> {
+    pub fn activate_type(&mut self, by: NodeId, name: &[u8]) -> Result<(), TypeError> {
         if name == Key::DEFAULT_TYPE {
             return Err(TypeError::Default);
         }
-        self.types.get_mut(name).ok_or(TypeError::Undefined)?.is_active = true;
+        let bucket_type = self.types.get_mut(name).ok_or(TypeError::Undefined)?;
+        bucket_type.is_active = true;
+
+        // An unconfirmed creation of the same name must not replace the data type later.
+        let props = bucket_type.props.value.clone();
+        self.write_type_props(by, name.to_vec(), props);
         Ok(())
     }
 
@@ -166,10 +160,6 @@ impl Cluster {
         props.check_change(&before)?;
         let after = props.over(&before);
         after.check(self.homes_per_key())?;
-        if after == before {
-            return Ok(());
-        }
-
         self.check_room(&before, &after)?;
         self.write_type_props(by, name.to_vec(), after);
         Ok(())
@@ -177,8 +167,7 @@ impl Cluster {
 
     fn write_type_props(&mut self, by: NodeId, name: Vec<u8>, props: Props) {
         let mut bucket_type = self.types.remove(&name).unwrap_or_default();
-        self.record_props_change(&name, &[], &bucket_type.props, &props);
-        bucket_type.props.set(by, props);
+        bucket_type.props = self.next_props(by, &name, &[], &bucket_type.props, props);
         self.types.insert(name, bucket_type);
     }
 

@@ -10,12 +10,13 @@ use crate::model::membership::{Contact, Feature};
 /// What this release announces. A node of 0.2.0 turns a rule off if a member lacks its field.
 const FIELDS: &str = "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,\
                       lags=reported,requests=logged,changes=pending,deletes=exact,steps=renewed,\
-                      fences=replicated,forward=offer,ring=homes";
+                      fences=replicated,forward=offer,ring=homes,settings=receipts";
 
 fn field(feature: Feature) -> &'static str {
     match feature {
         Feature::RetainedTombstones => "tombstones=retained",
         Feature::ReplicatedFences => "fences=replicated",
+        Feature::Receipts => "settings=receipts",
     }
 }
 
@@ -47,11 +48,15 @@ mod tests {
         };
         assert_eq!(
             contact.with_features().address,
-            "host:1,attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,deletes=exact,steps=renewed,fences=replicated,forward=offer,ring=homes"
+            "host:1,attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,deletes=exact,steps=renewed,fences=replicated,forward=offer,ring=homes,settings=receipts"
         );
         assert_eq!(Contact::default().with_features().address, FIELDS);
 
-        for feature in [Feature::RetainedTombstones, Feature::ReplicatedFences] {
+        for feature in [
+            Feature::RetainedTombstones,
+            Feature::ReplicatedFences,
+            Feature::Receipts,
+        ] {
             assert!(!contact.announces(feature));
             assert!(contact.with_features().announces(feature));
         }

@@ -11,9 +11,11 @@ use super::rescue_notes;
 use crate::model::id::{ClusterId, NodeId, StoreId};
 use crate::model::membership::boots::{BootLog, LoggedBoot};
 use crate::model::membership::copy_round::{CopyRound, CopyStage};
-use crate::model::membership::{Cluster, MetadataValue, Register};
+use crate::model::membership::{Cluster, MetadataValue, Register, Turn};
 
 const ID_ENTRY: &[u8] = b"cluster-id";
+/// Has the next prefix, which earlier releases exempt from their limits.
+const TURN_ENTRY: &[u8] = b"cluster#turn";
 /// Followed by the hash of a bucket.
 const COMPETING_HOMES_PREFIX: [u8; 8] = *b"cluster#";
 /// Followed by the ID of a store.
@@ -151,13 +153,50 @@ fn id_entry(id: &Register<ClusterId>) -> Register<Option<MetadataValue>> {
 }
 
 impl Cluster {
-    /// Returns whether both states have the same metadata, apart from protocol state.
-    pub(crate) fn has_same_driver_metadata(&self, other: &Self) -> bool {
-        let is_of_driver = |(name, _): &(&Vec<u8>, _)| *name != ID_ENTRY && !is_exempt_from_limits(name);
+    /// Returns the metadata without the protocol state.
+    pub(crate) fn driver_metadata(
+        &self,
+    ) -> impl Iterator<Item = (&Vec<u8>, &Register<Option<MetadataValue>>)> {
         self.metadata
             .iter()
-            .filter(is_of_driver)
-            .eq(other.metadata.iter().filter(is_of_driver))
+            .filter(|(name, _)| *name != ID_ENTRY && !is_exempt_from_limits(name))
+    }
+
+    pub(crate) fn has_same_driver_metadata(&self, other: &Self) -> bool {
+        self.driver_metadata().eq(other.driver_metadata())
+    }
+
+    /// Returns the latest turn that any node is known to have taken.
+    pub(crate) fn turn(&self) -> Turn {
+        let entry = self.metadata.get(TURN_ENTRY);
+        entry.map_or_default(|entry| Turn {
+            number: entry.count,
+            by: entry.by,
+        })
+    }
+
+    /// Returns whether the latest turn may still have to write.
+    pub(crate) fn is_turn_open(&self) -> bool {
+        self.metadata
+            .get(TURN_ENTRY)
+            .is_some_and(|entry| entry.value.is_none())
+    }
+
+    pub(crate) fn end_turn(&mut self) {
+        if let Some(entry) = self.metadata.get_mut(TURN_ENTRY) {
+            entry.value = Some(MetadataValue(Vec::new()));
+        }
+    }
+
+    pub(crate) fn set_turn(&mut self, Turn { number, by }: Turn) {
+        self.metadata
+            .entry(TURN_ENTRY.into())
+            .or_default()
+            .merge(&Register {
+                count: number,
+                by,
+                value: None,
+            });
     }
 
     /// Returns 0 if it was never raised.

@@ -19,7 +19,7 @@ use super::inventory::Copies;
 use super::member::{Contact, LastBoot, Member};
 use super::register::Register;
 use crate::model::encodings::inventory::Author;
-use crate::model::id::NodeId;
+use crate::model::id::{NodeId, StoreId};
 
 impl Cluster {
     /// Returns the state with which `node` starts when it is restored from a backup of this state.
@@ -48,6 +48,30 @@ impl Cluster {
             restored.remove_inventory(Author::Member, node);
         }
         restored
+    }
+
+    /// Returns whether this state may have followed `backup`, which `node` has saved. One from before an earlier
+    /// restore has not, although its changes may have higher counts.
+    pub fn may_follow(&self, backup: &Self, node: NodeId) -> bool {
+        let knows_last_boot = |store: &StoreId| {
+            let known = self.boot_log(*store).0.value;
+            backup.boot_log(*store).0.value.last().is_none_or(|last| {
+                let is_forgotten = known.first().is_some_and(|first| first.number > last.number);
+                is_forgotten
+                    || known
+                        .iter()
+                        .any(|boot| (boot.number, boot.nonce) == (last.number, last.nonce))
+            })
+        };
+
+        let mut stores = backup
+            .members
+            .get(&node)
+            .into_iter()
+            .flat_map(|member| member.boots.keys());
+        self.is_same_cluster(backup)
+            && backup.id().is_none_or(|id| self.id() == Some(id))
+            && stores.all(knows_last_boot)
     }
 
     /// Forgets the address of `node`. Until the node publishes a new one, the driver uses the address in its
@@ -108,7 +132,6 @@ mod tests {
     use alloc::collections::BTreeMap;
 
     use super::*;
-    use crate::model::id::StoreId;
     use crate::model::membership::{MemberStatus, Progress, Share};
     use crate::model::ring::Ring;
 

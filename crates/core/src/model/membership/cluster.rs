@@ -131,11 +131,11 @@ impl Cluster {
     pub fn is_same_cluster(&self, other: &Self) -> bool {
         let same_founders =
             self.founding.is_none() || other.founding.is_none() || self.founding == other.founding;
-        same_founders && self.has_same_settings(other)
+        same_founders && self.has_same_layout(other)
     }
 
     /// Returns whether N and the number of partitions are the same.
-    pub(crate) fn has_same_settings(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_layout(&self, other: &Self) -> bool {
         self.n == other.n && self.ring.partitions() == other.ring.partitions()
     }
 

@@ -1,6 +1,7 @@
 //! Tells which protocol rules the members' releases have. A new rule must wait until all members have it.
 
 use super::Cluster;
+use crate::model::id::NodeId;
 
 /// A protocol rule that a member announces in its contact. The cluster state on an old disk may lack it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,12 +10,18 @@ pub(crate) enum Feature {
     RetainedTombstones,
     /// Members replicate a fence before they reap under it, and save since when they doubt their disks.
     ReplicatedFences,
+    /// The member gives [receipts](crate::io::message::Receipt).
+    Receipts,
 }
 
 impl Cluster {
     /// Returns whether all active members have announced `feature`. This reads all their addresses.
     pub(crate) fn has_feature(&self, feature: Feature) -> bool {
-        let announces = |node| self.members[&node].contact.value.announces(feature);
-        self.active().next().is_some() && self.active().all(announces)
+        self.active().next().is_some() && self.active().all(|node| self.announces(node, feature))
+    }
+
+    pub(crate) fn announces(&self, node: NodeId, feature: Feature) -> bool {
+        let member = self.members.get(&node);
+        member.is_some_and(|member| member.contact.value.announces(feature))
     }
 }

@@ -4,6 +4,7 @@ use super::cluster::Cluster;
 use super::register::Register;
 use crate::model::bucket::{Bucket, Props};
 use crate::model::encodings::metadata::Watermark;
+use crate::model::id::NodeId;
 use crate::model::ring::RingEpoch;
 
 impl Cluster {
@@ -137,23 +138,27 @@ impl Cluster {
             .filter(|(bucket_type, bucket, props)| self.is_n_val_change_open(bucket_type, bucket, props))
     }
 
-    /// Records whether the properties `after`, which are about to replace `before`, keep its `n_val`.
-    pub(crate) fn record_props_change(
+    /// Returns the register with which `by` replaces the properties `before`, and records whether it keeps their
+    /// `n_val`.
+    pub(crate) fn next_props(
         &mut self,
+        by: NodeId,
         bucket_type: &[u8],
         bucket: &[u8],
         before: &Register<Props>,
-        after: &Props,
-    ) {
-        if before.count == 0 {
-            return;
-        }
+        props: Props,
+    ) -> Register<Props> {
+        let mut after = before.clone();
+        after.set_in(self.turn_of(by), props);
 
-        if before.value.n_val != after.n_val {
+        if before.count > 0 && before.value.n_val != after.value.n_val {
             self.set_competing_homes(bucket_type, bucket);
-        } else if !self.may_have_changed_homes(bucket_type, bucket, before) {
-            self.set_steady_homes_until(bucket_type, bucket, before.count.saturating_add(1));
+        } else if !self.may_have_changed_homes(bucket_type, bucket, before)
+            && after.count > self.steady_homes_until(bucket_type, bucket)
+        {
+            self.set_steady_homes_until(bucket_type, bucket, after.count);
         }
+        after
     }
 
     /// Records the buckets and bucket types whose properties have a different `n_val` in `other`. Call

@@ -1,9 +1,5 @@
 //! The entries that drivers store in the cluster state. Each has a name, and is a [`Register`] of bytes that
 //! the core does not interpret. This module has no side effects.
-//!
-//! The node stores each user and grant in its own entry. So operators can change different users on two sides
-//! of a network partition, and both changes survive. If both sides change the same entry, all nodes keep the
-//! same one of the two values.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -13,6 +9,7 @@ use core::ops::{Deref, DerefMut};
 
 use super::cluster::Cluster;
 use super::register::{Register, merge_entries};
+use super::settings::{FORCED_RANK, REMOVAL_RANK};
 use crate::model::encodings::metadata::is_exempt_from_limits;
 use crate::model::id::NodeId;
 
@@ -39,6 +36,9 @@ impl fmt::Debug for MetadataValue {
 
 /// The value of a removed entry is `None`.
 type Entry = Register<Option<MetadataValue>>;
+
+/// The names and new values of some entries.
+pub type MetadataChanges = Vec<(Vec<u8>, Option<MetadataValue>)>;
 
 /// A map of entries by name. Clones share it until one of them is borrowed mutably, which makes cloning,
 /// comparing and merging cheap.
@@ -125,11 +125,30 @@ impl Cluster {
             .map(|value| value.0.as_slice())
     }
 
-    /// Applies all of these changes, or none. The value `None` removes an entry.
-    pub fn set_metadata(
+    /// Applies all of these changes, or none. The value `None` removes an entry, and outranks concurrent writes.
+    pub fn set_metadata(&mut self, by: NodeId, changes: MetadataChanges) -> Result<(), MetadataError> {
+        let turn = self.turn_of(by);
+        self.write_metadata(changes, |entry, value| {
+            let is_removal = entry.value.is_some() && value.is_none();
+            entry.set_in(turn, value);
+            if is_removal && turn.number > 0 {
+                entry.count = entry.count.saturating_add(REMOVAL_RANK);
+            }
+        })
+    }
+
+    /// Like [`Self::set_metadata`], but all changes outrank whatever a majority has written without knowing them.
+    pub fn force_metadata(&mut self, by: NodeId, changes: MetadataChanges) -> Result<(), MetadataError> {
+        self.write_metadata(changes, |entry, value| {
+            let count = entry.count.saturating_add(FORCED_RANK);
+            *entry = Entry { count, by, value };
+        })
+    }
+
+    fn write_metadata(
         &mut self,
-        by: NodeId,
-        changes: Vec<(Vec<u8>, Option<MetadataValue>)>,
+        changes: MetadataChanges,
+        write: impl Fn(&mut Entry, Option<MetadataValue>),
     ) -> Result<(), MetadataError> {
         let mut after = self.metadata.clone();
         for (name, value) in changes {
@@ -143,7 +162,7 @@ impl Cluster {
             // Removing an entry that does not exist changes nothing, so the cluster does not have to remember
             // it.
             if value.is_some() || after.contains_key(&name) {
-                after.entry(name).or_default().set_if_different(by, value);
+                write(after.entry(name).or_default(), value);
             }
         }
 

@@ -109,6 +109,16 @@ pub enum PlanError {
     NotCopying,
     /// The change cannot be cancelled, because this home is gone.
     Departs(NodeId),
+    /// Too few members have agreed in time to change a setting. Nothing was changed.
+    NoMajority,
+    /// This node cannot save its cluster state. Nothing was changed.
+    CannotSave,
+    /// The setting was changed, but too few members have confirmed that. The change may or may not last.
+    Unconfirmed,
+    /// The change of the metadata is based on an outdated version. Nothing was changed.
+    Outdated,
+    /// A concurrent change has replaced some of the metadata, and may or may not have built on this one.
+    Overwritten,
 }
 
 impl Cluster {
@@ -463,6 +473,23 @@ impl fmt::Display for PlanError {
             }
             Self::NotCopying => write!(f, "no change is copying data, so there is nothing to cancel"),
             Self::Departs(node) => write!(f, "{node} {}", Self::DEPARTS),
+            Self::NoMajority => write!(
+                f,
+                "too few members answer, so nothing was changed; use another node, or bring members back"
+            ),
+            Self::CannotSave => write!(
+                f,
+                "this node cannot write to its disk, so nothing was changed; use another node"
+            ),
+            Self::Unconfirmed => write!(
+                f,
+                "too few members have confirmed the change, so it may or may not last; repeat it"
+            ),
+            Self::Outdated => write!(f, "other changes came first, so nothing was changed; repeat it"),
+            Self::Overwritten => write!(
+                f,
+                "another change came at the same time, so this one may or may not last; check the result"
+            ),
         }
     }
 }

@@ -90,6 +90,7 @@ fn admin_op(g: &mut Gen) -> AdminOp {
             props: props_of_bucket(g, 3),
         },
         9 => AdminOp::SetMetadata {
+            base: any::<Option<u128>>(g).map(MetadataDigest),
             changes: list(g, |g| (any(g), option(g, opaque))),
         },
         0 => {

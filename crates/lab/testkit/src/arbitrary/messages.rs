@@ -256,6 +256,7 @@ fn membership(g: &mut Gen) -> MembershipMessage {
         }
     } else {
         MembershipMessage::State {
+            receipt: [Receipt::None, Receipt::Wanted, Receipt::Given][any::<usize>(g) % 3],
             cluster: Arc::new(cluster(g)),
             ready,
         }

@@ -146,6 +146,18 @@ pub struct AdminAnswer {
     pub problem: Option<AdminError>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub staged_n: Option<u8>,
+    /// The members that have not confirmed a change of settings.
+    #[serde(skip)]
+    pub(crate) unreached: Vec<String>,
+}
+
+/// The response to a change of users or bucket types.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Applied {
+    /// The members that have not confirmed the change. They get it when they reach one that has.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreached: Vec<String>,
 }
 
 /// Looks up the names of nodes. A node whose name is unknown is shown by its ID.
@@ -314,6 +326,10 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         PlanError::Props(_) | PlanError::Type(_) | PlanError::Metadata(_) => AdminErrorKind::Invalid,
         PlanError::NotKept => AdminErrorKind::NotKept,
         PlanError::NotAMember => AdminErrorKind::NotAMember,
+        PlanError::NoMajority => AdminErrorKind::NoMajority,
+        PlanError::CannotSave => AdminErrorKind::Unavailable,
+        PlanError::Outdated => AdminErrorKind::Overloaded,
+        PlanError::Unconfirmed | PlanError::Overwritten => AdminErrorKind::Timeout,
     };
 
     let is_new = |node| requested.is_some_and(|requested| requested.new_node(cluster) == Some(node));
@@ -360,7 +376,14 @@ impl AdminAnswer {
             plan: plan.map(|plan| PlanReport::of(cluster, plan)),
             problem,
             staged_n: cluster.staged_n(),
+            unreached: Vec::new(),
         }
+    }
+}
+
+impl From<AdminAnswer> for Applied {
+    fn from(AdminAnswer { unreached, .. }: AdminAnswer) -> Self {
+        Self { unreached }
     }
 }
 

@@ -74,7 +74,7 @@ pub enum AdminErrorKind {
     LastCopy,
     /// The change would declare a running member dead.
     Alive,
-    /// The change would declare members dead although no majority answers.
+    /// The change needs a majority of the members, and fewer answer.
     NoMajority,
     /// A node's configuration must list more members before the cluster grows.
     TooFewFounders,
@@ -91,9 +91,9 @@ pub enum AdminErrorKind {
     /// The node has too many requests.
     Overloaded,
     Stopping,
-    /// The server task did not respond in time, but may still apply the change.
+    /// The change was not confirmed in time, but may still take effect.
     Timeout,
-    /// A read or write of a key has failed, and may succeed later.
+    /// A read or write has failed, and may succeed later.
     Unavailable,
     /// A kind that only a later release knows.
     #[serde(untagged)]

@@ -3,6 +3,7 @@
 mod advice;
 mod findings;
 pub(crate) mod shared;
+mod supervisor;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -15,6 +16,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use self::findings::{Finding, Observations};
+use self::supervisor::Supervisor;
 use crate::admin::cluster::{ClusterReport, MemberReport};
 
 const STYLE: &str = include_str!("status_page/style.css");
@@ -77,7 +79,7 @@ pub(crate) struct Overview {
 
 impl Overview {
     pub fn new(cluster: ClusterReport, nodes: BTreeMap<String, Value>) -> Self {
-        let observations = Observations::new(&cluster, &nodes);
+        let observations = Observations::new(&cluster, &nodes, Supervisor::of_this_process(&cluster.cluster));
         let findings = observations.findings();
         let waits = observations.waits().map(|wait| wait.text).collect();
         let pages = cluster

@@ -177,7 +177,7 @@ impl ClientApi {
         Ok(crate::runtime::blocking(work).await)
     }
 
-    /// Applies an operator's change, and returns once it is on this node's disk.
+    /// Applies an operator's change, and returns once it is durable.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let op = op.into();
         let warning = match &op {
@@ -219,6 +219,7 @@ impl serve::Node for ClientConnection {
 
     async fn execute(&self, step: Step) -> Result<Reply, serve::Failure> {
         let request = step.request;
+        let is_part_of_write = step.is_part_of_write;
         let operation = Operation::of(&step.op);
         let value_bytes = match &step.op {
             ClientOp::Put {
@@ -238,7 +239,11 @@ impl serve::Node for ClientConnection {
         let result = result
             .map(|reply| reply.answer.shown_to_client(request))
             .map_err(|failure| failure.error);
-        running.finish(&result);
+        if is_part_of_write && result.is_ok() {
+            running.discard();
+        } else {
+            running.finish(&result);
+        }
 
         match result {
             Ok(answer) => Ok(Reply { answer, homes }),

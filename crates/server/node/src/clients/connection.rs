@@ -66,7 +66,13 @@ impl ClientConnection {
                 Ok(stream)
             }
             Ok(Err(why)) if why.is_hang_up() => Err(ConnectionEnd::Broken(why.to_string())),
-            Ok(Err(why)) => Err(ConnectionEnd::Rejected("tls", format!("TLS: {why}"))),
+            Ok(Err(why)) => {
+                self.api
+                    .rejections
+                    .recent
+                    .count_handshake(self.from.ip(), &why.to_string());
+                Err(ConnectionEnd::Rejected("tls", format!("TLS: {why}")))
+            }
             Err(_) => Err(ConnectionEnd::Rejected(
                 "timeout",
                 "TLS handshake timed out".to_owned(),

@@ -21,7 +21,8 @@
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
 //! | `GET props` | the properties that were set for bucket types and buckets: a list of [`PropsLine`](crate::admin::data::PropsLine) |
 //! | `GET security` | the users and grants of the cluster: [`SecurityReport`](crate::SecurityReport) |
-//! | `POST security` | changes them ([`SecurityChange`]) |
+//! | `POST security` | changes them ([`SecurityChange`](crate::SecurityChange)): [`Applied`](crate::Applied) |
+//! | `GET authorities` | this node's CA certificates and revocation lists: [`Authorities`](crate::Authorities) |
 //! | `GET partitions` | the stored records of each partition: [`PartitionReport`] |
 //!
 //! A failed request returns an [`AdminError`]. Request bodies must have the content type `application/json`.
@@ -29,6 +30,7 @@
 use std::sync::Arc;
 
 use cartwheel_core::AdminOp;
+use cartwheel_core::membership::PlanError;
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::http::{Refusal, is_json};
 use cartwheel_riak::serve::Unavailable;
@@ -47,7 +49,6 @@ use crate::admin::report::PartitionReport;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::config::FlightValues;
 use crate::runtime;
-use crate::security::{SecurityChange, SecurityReport};
 use crate::server::{NodeRequest, OperatorOp, flight};
 
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -82,6 +83,7 @@ pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("GET", "props"),
     ("GET", "security"),
     ("POST", "security"),
+    ("GET", "authorities"),
     ("GET", "partitions"),
 ];
 
@@ -161,28 +163,12 @@ impl ClientApi {
             ("POST", "types/update") => self.update_type(parse(bodies, head, body).await?).await,
             ("GET", "props") => json(&self.send_request(NodeRequest::OwnProps).await?),
 
-            ("GET", "security") => {
-                let metadata = self.send_request(NodeRequest::Metadata).await?;
-                let file = self.gate.file.as_ref().map(|file| file.present());
-                json(&SecurityReport::of(&metadata, file.as_deref(), self.gate.is_on()))
-            }
-            ("POST", "security") => self.change_security(parse(bodies, head, body).await?).await,
+            ("GET", "security") => json(&self.security_report().await?),
+            ("POST", "security") => json(&self.change_security(&parse(bodies, head, body).await?).await?),
+            ("GET", "authorities") => json(&self.certificates.authorities()),
             ("GET", "partitions") => self.partitions().await,
             _ => Err(no_such_page(path)),
         }
-    }
-
-    async fn change_security(&self, change: SecurityChange) -> Result<Response, AdminError> {
-        if let Some(hash) = change.request.password_hash()
-            && runtime::blocking(move || hash.is_of_empty_password()).await
-        {
-            return Err(AdminError::invalid("password: an empty password is not allowed"));
-        }
-
-        let mut safeguards = self.gate.safeguards();
-        safeguards.certificates = self.certificates.of_nodes(&self.node);
-        self.change(OperatorOp::Security(change, safeguards)).await?;
-        json(&serde_json::json!({}))
     }
 
     async fn accept_loss(&self, request: AcceptedLoss) -> Result<Response, AdminError> {
@@ -349,7 +335,10 @@ impl From<AdminError> for Unavailable {
         let status = status_of(&refused);
         let code = match refused.kind {
             AdminErrorKind::Overloaded => ErrorCode::Overloaded,
-            AdminErrorKind::NotAMember => ErrorCode::NotServing,
+            // Another node may be able to make the change.
+            AdminErrorKind::NotAMember | AdminErrorKind::NoMajority => ErrorCode::NotServing,
+            _ if refused.why.as_deref() == Some(&PlanError::CannotSave) => ErrorCode::NotServing,
+            AdminErrorKind::Timeout => ErrorCode::Timeout,
             AdminErrorKind::Stopping => ErrorCode::Stopping,
             _ if status.is_client_error() => ErrorCode::Invalid,
             _ => ErrorCode::Failed,

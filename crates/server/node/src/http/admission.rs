@@ -28,7 +28,7 @@ impl ClientApi {
         change.check_fields()?;
 
         let changes = vec![entry];
-        self.change(AdminOp::SetMetadata { changes }).await?;
+        self.change(AdminOp::SetMetadata { changes, base: None }).await?;
         let announced = async {
             while withdrawals.status(&member).is_none() {
                 sleep(POLL_INTERVAL).await;

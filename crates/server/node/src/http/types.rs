@@ -8,6 +8,7 @@ use cartwheel_riak::props::ignored::with_warning;
 
 use super::Response;
 use super::admin::json;
+use crate::admin::cluster::Applied;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::types::TypeRequest;
 use crate::clients::api::ClientApi;
@@ -52,8 +53,8 @@ impl ClientApi {
     }
 
     async fn change_type(&self, op: AdminOp) -> Result<Response, AdminError> {
-        self.change(op).await.map_err(with_riak_error_name)?;
-        json(&serde_json::json!({}))
+        let answer = self.change(op).await.map_err(with_riak_error_name)?;
+        json(&Applied::from(answer))
     }
 }
 

@@ -21,7 +21,10 @@ const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Monitors a running node.
 pub(crate) async fn watch_node(api: Arc<ClientApi>, probe: Arc<DiskProbe>) -> ! {
     loop {
-        let request = |answer| NodeRequest::Health(api.settings.with_security(&api.gate), answer);
+        api.rejections.count_unanswered_challenges();
+
+        let request =
+            |answer| NodeRequest::Health(api.settings.with_security(&api.gate, &api.certificates), answer);
         let node = match timeout(SERVER_TIMEOUT, api.send_request(request)).await {
             Ok(Ok(node)) => Some(node),
             // The owner of the server task knows why it has ended, and takes over.

@@ -1,5 +1,7 @@
 //! Restoring data to a stopped node, from a backup or a quarantined data directory.
 
+mod access;
+
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::Key;
@@ -8,6 +10,7 @@ use cartwheel_core::membership::base_name;
 use cartwheel_core::version::Policy;
 use cartwheel_store::{Identity, Novelty, OpenError, ReadBackError, Store};
 
+pub use self::access::RestoredAccess;
 use crate::config::Settings;
 use crate::lifecycle::data_directory::open_store;
 
@@ -70,7 +73,11 @@ pub enum NameMismatch {
 
 /// Copies a backup into the node's data directory. The node must be stopped and have no data. After an error
 /// or a crash, it can be called again.
-pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Result<(), RestoreError> {
+pub fn restore(
+    settings: &Settings,
+    backup: &Path,
+    target: RestoreTarget,
+) -> Result<RestoredAccess, RestoreError> {
     if !backup.exists() {
         return Err(RestoreError::Missing {
             backup: backup.to_owned(),
@@ -93,7 +100,9 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     })?;
 
     let own = settings.core.node;
-    let change = |before: Cluster| {
+    let mut access = RestoredAccess::default();
+    let change = |mut before: Cluster| {
+        access = access::keep_later_changes(&mut before, own, backup, file);
         let mut cluster = before.restored(own);
         match target {
             RestoreTarget::Another(name) => cluster.rename(name),
@@ -110,7 +119,8 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
         cluster: file.cluster.clone(),
         node: file.node.clone(),
     };
-    Ok(Store::restore(backup, &file.data, &identity, change)?)
+    Store::restore(backup, &file.data, &identity, change)?;
+    Ok(access)
 }
 
 /// Prepares a node to start empty in a restored `cluster`, for when `backup` has no data from this node.

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::config::Settings;
 use crate::security::Gate;
+use crate::tls::Certificates;
 
 /// One node's values of these settings, by name.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -35,7 +36,7 @@ impl CommonSettings {
     }
 
     /// Adds the security settings, which can change while the node runs.
-    pub fn with_security(&self, gate: &Gate) -> Self {
+    pub fn with_security(&self, gate: &Gate, certificates: &Certificates) -> Self {
         let mut values = self.0.clone();
         values.insert(
             "security".to_owned(),
@@ -44,6 +45,9 @@ impl CommonSettings {
         if gate.is_on() {
             let users = gate.file.as_ref().map(|file| file.present()).unwrap_or_default();
             values.insert("the security file's checksum".to_owned(), json!(users.checksum()));
+        }
+        if let Some(checksum) = certificates.checksum_of_lists() {
+            values.insert("the revocation lists' checksum".to_owned(), json!(checksum));
         }
         Self(values)
     }

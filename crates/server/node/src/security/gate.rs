@@ -98,6 +98,8 @@ pub(crate) enum DenialReason {
     NoCertificate { user: String },
     #[error("user {user:?} presented a certificate for {proven:?}")]
     WrongCertificate { user: String, proven: String },
+    #[error("user {user:?} presented a certificate that is revoked")]
+    RevokedCertificate { user: String },
     #[error("user {user:?} has no password")]
     NoPassword { user: String },
     #[error("wrong password for user {user:?}")]
@@ -593,6 +595,9 @@ impl Login {
 
         let address = origin.address;
         match policy.method(name, address) {
+            _ if policy.revokes(&origin.proof) => {
+                Err(DenialReason::RevokedCertificate { user: name.clone() })
+            }
             None => Err(DenialReason::SourceDeleted {
                 user: name.clone(),
                 address,
@@ -611,7 +616,10 @@ impl Principal {
     pub fn authorize(&self, Access { action, scope }: &Access) -> Result<(), Denial> {
         match action.requirement() {
             Requirement::Everybody | Requirement::Users => Ok(()),
-            Requirement::Granted(permissions) => {
+            Requirement::GrantedOrBackup(_) if self.check_permission(Permission::Backup, scope).is_ok() => {
+                Ok(())
+            }
+            Requirement::Granted(permissions) | Requirement::GrantedOrBackup(permissions) => {
                 for permission in permissions {
                     self.check_permission(*permission, scope)?;
                 }
@@ -651,6 +659,9 @@ fn user_with_password<'a>(
 
     let Origin { address, proof } = origin;
     match policy.method(name, *address) {
+        _ if policy.revokes(proof) => Err(DenialReason::RevokedCertificate {
+            user: name.to_owned(),
+        }),
         None => Err(DenialReason::NoSource {
             user: name.to_owned(),
             address: *address,

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use cartwheel_core::membership::{Metadata, MetadataValue};
+use cartwheel_core::membership::{Metadata, MetadataChanges, MetadataValue};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::file::{NameError, check_new_name};
 use super::password::{HashError, PasswordHash, deserialize_hash};
 use super::policy::{ALL, GrantMistake, MissingType, Permission, Policy, Scope, means_any_type};
-use super::shared::{Entry, RoleValue, SourceValue, entries, method};
+use super::shared::{Entry, RoleValue, SourceValue, method, stored_entries};
+use super::withdrawals;
 use crate::tls::Revocation;
 
 /// The body of `POST /cartwheel/security`.
@@ -18,7 +19,8 @@ use crate::tls::Revocation;
 pub struct SecurityChange {
     #[serde(flatten)]
     pub request: SecurityRequest,
-    /// Whether to apply the change even if it locks people out, or achieves less than it says.
+    /// Whether to apply the change even if it locks people out, or achieves less than it says, and to withdraw
+    /// access even without a majority.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
@@ -133,9 +135,6 @@ pub struct Grant {
     pub roles: Vec<String>,
 }
 
-/// The changed entries of the cluster's metadata, with their new values. `None` deletes an entry.
-pub(crate) type Changes = Vec<(Vec<u8>, Option<MetadataValue>)>;
-
 /// Why a command was rejected. The messages are Riak's where Riak has one.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CommandError {
@@ -202,11 +201,15 @@ impl CommandError {
 }
 
 /// Returns the metadata changes for an operator's command.
-pub(crate) fn changes(metadata: &Metadata, request: &SecurityRequest) -> Result<Changes, CommandError> {
+pub(crate) fn changes(
+    metadata: &Metadata,
+    request: &SecurityRequest,
+) -> Result<MetadataChanges, CommandError> {
     check_shape(request)?;
     let mut draft = Draft {
-        before: entries(metadata),
-        changes: Changes::new(),
+        metadata,
+        before: stored_entries(metadata),
+        changes: MetadataChanges::new(),
     };
 
     match request.clone() {
@@ -236,7 +239,8 @@ pub(crate) fn changes(metadata: &Metadata, request: &SecurityRequest) -> Result<
             revocation
                 .stored_in(metadata)
                 .ok_or(CommandError::NoSuchRevocation)?;
-            draft.changes.push((revocation.entry_name(), None));
+            // A removal would outrank a concurrent revocation.
+            draft.set_named(revocation.entry_name(), &());
         }
     }
     Ok(draft.changes)
@@ -276,12 +280,13 @@ fn check_shape(request: &SecurityRequest) -> Result<(), CommandError> {
 }
 
 /// The changes that one command makes, and the entries that it started from.
-struct Draft {
+struct Draft<'a> {
+    metadata: &'a Metadata,
     before: BTreeMap<Entry, Vec<u8>>,
-    changes: Changes,
+    changes: MetadataChanges,
 }
 
-impl Draft {
+impl Draft<'_> {
     fn set(&mut self, entry: &Entry, what: &impl Serialize) {
         self.set_named(entry.name(), what);
     }
@@ -318,24 +323,43 @@ impl Draft {
         }: Role,
         check_name: fn(&Self, &Entry) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
-        let entry = kind(name);
+        let entry = kind(name.clone());
         if matches!(entry, Entry::Group(_)) && password_hash.is_some() {
             return Err(CommandError::GroupPassword);
         }
         check_name(self, &entry)?;
         check_known("Group(s)", groups.iter().flatten(), |group| self.has_group(group))?;
 
+        if !self.before.contains_key(&entry) {
+            // A deletion of this name may have missed what was added at the same time.
+            self.delete_uses_of(&name);
+        }
+
         let mut value = self.value_of(&entry);
         if let Some(hash) = password_hash {
             hash.parse::<PasswordHash>()?;
+            self.end_withdrawal(withdrawals::of_password(&name, &hash));
             value.password = Some(hash);
             value.new_password = None;
         }
         if let Some(groups) = groups {
+            for group in &groups {
+                self.end_withdrawal(withdrawals::of_membership(&name, group));
+            }
             value.groups = groups;
         }
         self.set(&entry, &value);
         Ok(())
+    }
+
+    fn end_withdrawal(&mut self, name: Vec<u8>) {
+        if self
+            .metadata
+            .get(&name)
+            .is_some_and(|entry| entry.value.is_some())
+        {
+            self.changes.push((name, None));
+        }
     }
 
     fn add_password(
@@ -357,6 +381,9 @@ impl Draft {
         }
         if value.new_password.is_some() {
             return Err(CommandError::TwoPasswords(name));
+        }
+        if let Some(hash) = &password_hash {
+            self.end_withdrawal(withdrawals::of_password(&name, hash));
         }
         value.new_password = password_hash;
         self.set(&entry, &value);
@@ -411,22 +438,24 @@ impl Draft {
         Ok(check_new_name(kind, name, &Policy::default())?)
     }
 
-    /// Deletes a user or a group with its sources and grants. A group is also removed from its members' lists
-    /// of groups.
-    fn delete_role(&mut self, role_entry: &Entry) -> Result<(), CommandError> {
-        self.check_exists(role_entry)?;
-        self.changes.push((role_entry.name(), None));
-        let (Entry::User(role) | Entry::Group(role)) = role_entry else {
-            return Ok(());
-        };
+    fn delete_role(&mut self, entry: &Entry) -> Result<(), CommandError> {
+        self.check_exists(entry)?;
+        self.changes.push((entry.name(), None));
+        if let Some(role) = entry.role() {
+            self.delete_uses_of(role);
+        }
+        Ok(())
+    }
 
+    /// Deletes the sources and grants of a user or a group, and removes it from its members' lists of groups.
+    fn delete_uses_of(&mut self, role: &str) {
         let mut other_roles = Vec::new();
         for entry in self.before.keys() {
             match entry {
                 Entry::Source(grantee, _) | Entry::Grant(grantee, ..) if grantee == role => {
                     self.changes.push((entry.name(), None));
                 }
-                Entry::User(_) | Entry::Group(_) if entry != role_entry => other_roles.push(entry.clone()),
+                Entry::User(name) | Entry::Group(name) if name != role => other_roles.push(entry.clone()),
                 _ => {}
             }
         }
@@ -438,7 +467,6 @@ impl Draft {
                 self.set(&other, &value);
             }
         }
-        Ok(())
     }
 
     fn add_source(&mut self, users: &[String], cidr: &str, method_name: &str) -> Result<(), CommandError> {
@@ -553,9 +581,8 @@ impl Grant {
 
     pub(super) fn permissions(&self) -> Result<Vec<Permission>, CommandError> {
         if self.permissions == [ALL] {
-            let of_riak =
-                |permission: &Permission| !matches!(permission, Permission::Admin | Permission::Monitor);
-            return Ok(Permission::ALL.into_iter().filter(of_riak).collect());
+            let all = Permission::ALL.into_iter();
+            return Ok(all.filter(|permission| permission.is_of_riak()).collect());
         }
 
         let read = |name: &String| {

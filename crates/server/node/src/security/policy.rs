@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::password::PasswordHash;
+use crate::tls::{Proof, Revocation};
 
-/// Riak's permissions, plus `Admin` and `Monitor`, which are specific to Cartwheel.
+/// Riak's permissions, plus `Admin`, `Monitor` and `Backup`, which are specific to Cartwheel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Permission {
     Get,
@@ -31,10 +32,12 @@ pub(crate) enum Permission {
     Admin,
     /// Permission to read the metrics, the members and their health. `Admin` includes it.
     Monitor,
+    /// Permission to download backups, and to change nothing but the time of the last one.
+    Backup,
 }
 
 impl Permission {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Get,
         Self::Put,
         Self::Delete,
@@ -49,7 +52,12 @@ impl Permission {
         Self::SetBucketType,
         Self::Admin,
         Self::Monitor,
+        Self::Backup,
     ];
+
+    pub fn is_of_riak(self) -> bool {
+        !matches!(self, Self::Admin | Self::Monitor | Self::Backup)
+    }
 
     pub fn name(self) -> &'static str {
         match self {
@@ -67,6 +75,7 @@ impl Permission {
             Self::SetBucketType => "riak_core.set_bucket_type",
             Self::Admin => "cartwheel.admin",
             Self::Monitor => "cartwheel.monitor",
+            Self::Backup => "cartwheel.backup",
         }
     }
 }
@@ -127,7 +136,7 @@ impl Permission {
 
         Some(match (self, scope) {
             (_, Scope::Any) => return None,
-            (Self::Admin | Self::Monitor, _) => GrantMistake::ClusterWide {
+            _ if !self.is_of_riak() => GrantMistake::ClusterWide {
                 permission,
                 scope: scope.clone(),
             },
@@ -331,6 +340,8 @@ pub(crate) struct Policy {
     pub groups: BTreeMap<String, BTreeSet<String>>,
     pub sources: Vec<Source>,
     pub grants: BTreeMap<(Grantee, Scope), BTreeSet<Permission>>,
+    /// Handshakes check these too, but a connection that is open must not get another request through.
+    pub revocations: Vec<Revocation>,
 }
 
 impl Policy {
@@ -339,6 +350,13 @@ impl Policy {
             .entry((grantee, scope))
             .or_default()
             .insert(permission);
+    }
+
+    pub fn revokes(&self, proof: &Proof) -> bool {
+        !self.revocations.is_empty()
+            && proof
+                .id()
+                .is_some_and(|id| self.revocations.iter().any(|revocation| revocation.covers(&id)))
     }
 
     pub fn has_role(&self, name: &str) -> bool {

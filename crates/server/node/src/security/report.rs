@@ -6,7 +6,7 @@ use cartwheel_core::membership::Metadata;
 use serde::{Deserialize, Serialize};
 
 use super::policy::{Method, Policy};
-use super::shared::policy_of;
+use super::shared::{Entry, policy_of};
 use crate::tls::Revocation;
 
 /// The users and grants in the cluster state and in the reporting node's file, without password hashes.
@@ -25,6 +25,9 @@ pub struct SecurityReport {
     pub grants: Vec<GrantReport>,
     #[serde(default)]
     pub revocations: Vec<Revocation>,
+    /// The names of the entries that the cluster has had and removed. `None` from 0.2.0.
+    #[serde(default)]
+    pub removed: Option<BTreeSet<String>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +101,7 @@ impl SecurityReport {
             sources: sources(&cluster).collect(),
             grants: grants(&cluster).collect(),
             revocations: Revocation::all_in(metadata),
+            removed: Some(removed(metadata).collect()),
         };
         if let Some(file) = file {
             report.sources.extend(sources(file).map(|source| SourceReport {
@@ -111,6 +115,13 @@ impl SecurityReport {
         }
         report
     }
+}
+
+fn removed(metadata: &Metadata) -> impl Iterator<Item = String> {
+    let removed = metadata
+        .iter()
+        .filter(|(name, entry)| entry.value.is_none() && Entry::of_name(name).is_some());
+    removed.map(|(name, _)| String::from_utf8_lossy(name).into_owned())
 }
 
 fn sources(policy: &Policy) -> impl Iterator<Item = SourceReport> {

@@ -13,9 +13,11 @@ pub(crate) enum Requirement {
     Users,
     /// Users who have all of these permissions in the request's scope.
     Granted(&'static [Permission]),
+    /// The same users, and those who have `Backup`.
+    GrantedOrBackup(&'static [Permission]),
 }
 
-use Requirement::{Everybody, Granted, Users};
+use Requirement::{Everybody, Granted, GrantedOrBackup, Users};
 
 macro_rules! table {
     ($($(#[$meaning:meta])* $action:ident: $allowed:expr,)*) => {
@@ -71,7 +73,7 @@ table! {
     /// Exporting a page of a bucket, or getting its size.
     ReadBucket: Granted(&[ListKeys, Get]),
     /// Copying a node's records and its cluster state, which includes the users.
-    DownloadBackup: Granted(&[Admin, ListKeys, Get]),
+    DownloadBackup: GrantedOrBackup(&[Admin, ListKeys, Get]),
     /// Deleting a page of a bucket's keys.
     DeleteKeys: Granted(&[ListKeys, Delete]),
     MapReduce: Granted(&[MapReduce]),
@@ -82,7 +84,11 @@ table! {
     ShowBucketType: Granted(&[GetBucketType]),
     ChangeBucketType: Granted(&[SetBucketType]),
 
-    /// Reading `/metrics`, the members and their health. Unlike the status of a node, these name no keys.
+    /// Reading the members and the ring.
+    ShowCluster: GrantedOrBackup(&[Monitor]),
+    /// Reading a node's status, and recording the time of a backup.
+    OrganizeBackup: GrantedOrBackup(&[Admin]),
+    /// Reading `/metrics`, and the members' health. Unlike the status of a node, these name no keys.
     Monitor: Granted(&[Monitor]),
     /// Viewing and changing the cluster: `/cartwheel/...`, `/status`.
     Administer: Granted(&[Admin]),

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Cluster, Metadata};
+use cartwheel_core::membership::{Cluster, Metadata, MetadataChanges};
 
-use super::operators::{Changes, CommandError, Grant, SecurityChange, SecurityRequest, changes, network};
+use super::operators::{CommandError, Grant, SecurityChange, SecurityRequest, changes, network};
 use super::policy::{ALL, Method, Permission, Policy};
 use super::shared::{Entry, entries, policy_of, policy_of_entries};
 use crate::config::ConfigFile;
@@ -130,7 +130,7 @@ pub(crate) enum Hazard {
 
 impl Safeguards {
     /// Returns the metadata changes for an operator's command, unless it is invalid or needs to be forced.
-    pub fn changes(&self, cluster: &Cluster, change: &SecurityChange) -> Result<Changes, Rejection> {
+    pub fn changes(&self, cluster: &Cluster, change: &SecurityChange) -> Result<MetadataChanges, Rejection> {
         let request = &change.request;
         let before = LazyCell::new(|| policy_of(&cluster.metadata));
         let changes =
@@ -362,7 +362,7 @@ impl Safeguards {
 
 const IN_FILE: &str = " in the `security` file";
 
-fn policy_after(metadata: &Metadata, changes: &Changes) -> Policy {
+fn policy_after(metadata: &Metadata, changes: &MetadataChanges) -> Policy {
     let mut entries = entries(metadata);
     for (name, value) in changes {
         let Some(entry) = Entry::of_name(name) else {

@@ -1,5 +1,4 @@
-//! The part of the security policy that is stored in the cluster state. Operators can change it on any node,
-//! and gossip spreads it.
+//! The part of the security policy that is stored in the cluster state. Operators can change it on any node.
 //!
 //! Each user, group, source and grant is a separate entry in the cluster's metadata. An entry's name is a
 //! JSON array, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.
@@ -18,6 +17,8 @@ use serde::{Deserialize, Serialize};
 use super::marker::{self, Marker};
 use super::password::PasswordHash;
 use super::policy::{ALL, Grantee, Method, Permission, Policy, Scope, Source, User};
+use super::withdrawals;
+use crate::tls::Revocation;
 
 /// The policy from the cluster state, shared between clones.
 #[derive(Clone, Default)]
@@ -37,6 +38,7 @@ impl SharedPolicy {
         let entries = entries(&cluster.metadata);
         let has_entries = !entries.is_empty();
         let mut policy = policy_of_entries(entries);
+        policy.revocations = Revocation::all_in(&cluster.metadata);
         self.marker.reconcile(&mut policy);
         self.replace(policy);
         if has_entries {
@@ -72,8 +74,17 @@ pub(crate) fn saved_setting(data: &Path) -> Option<bool> {
 /// Returns `cluster` without its users, groups, sources and grants.
 pub(crate) fn without_users(cluster: &Cluster) -> Cluster {
     let mut cluster = cluster.clone();
-    cluster.metadata.retain(|name, _| Entry::of_name(name).is_none());
+    cluster.metadata.retain(|name, _| !is_about_users(name));
     cluster
+}
+
+/// Returns whether the entry `name` says who may log in, or what they may do.
+pub(crate) fn is_about_access(name: &[u8]) -> bool {
+    is_about_users(name) || Revocation::is_entry_name(name)
+}
+
+fn is_about_users(name: &[u8]) -> bool {
+    Entry::of_name(name).is_some() || withdrawals::is_withdrawal(name)
 }
 
 /// The parsed name of an entry in the cluster's metadata.
@@ -100,12 +111,26 @@ pub(super) struct RoleValue {
     pub groups: BTreeSet<String>,
 }
 
+impl RoleValue {
+    pub fn passwords(&self) -> impl Iterator<Item = &String> {
+        self.password.iter().chain(&self.new_password)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SourceValue {
     pub method: String,
 }
 
 impl Entry {
+    /// Returns the name of the user or group, if this is one.
+    pub fn role(&self) -> Option<&String> {
+        match self {
+            Self::User(name) | Self::Group(name) => Some(name),
+            _ => None,
+        }
+    }
+
     pub fn name(&self) -> Vec<u8> {
         let list = match self {
             Self::Enabled => vec!["enabled".to_owned()],
@@ -145,12 +170,35 @@ impl Entry {
     }
 }
 
-/// Returns the entries that this release knows and that are not deleted, with their values.
+/// Returns the entries that are in force, with their values.
 pub(super) fn entries(metadata: &Metadata) -> BTreeMap<Entry, Vec<u8>> {
-    metadata
+    // A deletion does not cover what was added at the same time, or at a node that was cut off.
+    let mut entries = stored_entries(metadata);
+    let roles: BTreeSet<String> = entries.keys().filter_map(Entry::role).cloned().collect();
+    entries.retain(|entry, value| match entry {
+        Entry::Source(name, _) | Entry::Grant(name, ..) => name == ALL || roles.contains(name),
+        Entry::User(_) | Entry::Group(_) => {
+            if let Ok(mut role) = serde_json::from_slice::<RoleValue>(value)
+                && !role.groups.is_subset(&roles)
+            {
+                role.groups.retain(|group| roles.contains(group));
+                *value = serde_json::json!(role).to_string().into_bytes();
+            }
+            true
+        }
+        Entry::Enabled => true,
+    });
+    entries
+}
+
+/// Like [`entries`], but includes the sources, grants and memberships of roles that do not exist.
+pub(super) fn stored_entries(metadata: &Metadata) -> BTreeMap<Entry, Vec<u8>> {
+    let mut entries = metadata
         .iter()
         .filter_map(|(name, entry)| Some((Entry::of_name(name)?, entry.value.as_ref()?.0.clone())))
-        .collect()
+        .collect();
+    withdrawals::apply(metadata, &mut entries);
+    entries
 }
 
 pub(super) fn grantee(name: &str) -> Grantee {

@@ -6,11 +6,10 @@ use tokio::sync::oneshot;
 
 use super::Server;
 use crate::admin::cluster::{
-    AdminAnswer, CancelRequest, ChangeReport, CommitRequest, fingerprint, lost_partitions, refusal,
+    AdminAnswer, CancelRequest, ChangeReport, CommitRequest, Names, fingerprint, lost_partitions, refusal,
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::standings::Standings;
-use crate::security::{Safeguards, SecurityChange};
 
 /// The maximum number of pending admin calls. A commit waits for the disk, but operators rarely run more than
 /// one at a time.
@@ -27,7 +26,6 @@ pub(crate) enum OperatorOp {
     Cancel(CancelRequest, Standings),
     /// Accepts the loss of exactly these partitions.
     AcceptLoss(Vec<u32>),
-    Security(SecurityChange, Safeguards),
 }
 
 impl From<AdminOp> for OperatorOp {
@@ -70,12 +68,6 @@ impl Server {
                 (AdminOp::Stage { node, change }, Some(report))
             }
             OperatorOp::Core(op) => (op, None),
-            OperatorOp::Security(change, safeguards) => {
-                let changes = safeguards
-                    .changes(cluster, &change)
-                    .map_err(|error| AdminError::invalid(error.to_string()))?;
-                (AdminOp::SetMetadata { changes }, None)
-            }
             // A node that is not serving cannot do these. Ask the core for the plan instead, which changes
             // nothing, so that the operator gets the core's reason for refusing.
             OperatorOp::Commit(..) | OperatorOp::Cancel(..) | OperatorOp::AcceptLoss(_)
@@ -120,7 +112,14 @@ impl Server {
         Ok(AdminOp::Cancel { dead })
     }
 
-    pub(super) fn on_admin_reply(&mut self, AdminReply { call, result }: AdminReply) {
+    pub(super) fn on_admin_reply(
+        &mut self,
+        AdminReply {
+            call,
+            result,
+            unreached,
+        }: AdminReply,
+    ) {
         let Some(AdminCall { answer, staged }) = self.admin_calls.remove(&call) else {
             return;
         };
@@ -138,7 +137,8 @@ impl Server {
             Ok(plan) => Ok(AdminAnswer::of(cluster, plan.as_ref(), None)),
             Err(error) => Err(refused(error)),
         };
-        drop(answer.send(response));
+        let unreached = Names(cluster).all(&unreached);
+        drop(answer.send(response.map(|answer| AdminAnswer { unreached, ..answer })));
     }
 }
 
@@ -152,5 +152,5 @@ fn accept_loss(cluster: &Cluster, partitions: &[u32]) -> Result<AdminOp, AdminEr
         let message = "some lost partitions have no living home yet; try again after the membership change";
         return Err(AdminError::new(AdminErrorKind::Moving, message));
     };
-    Ok(AdminOp::SetMetadata { changes })
+    Ok(AdminOp::SetMetadata { changes, base: None })
 }

@@ -47,7 +47,9 @@ impl ClientApi {
                     .map_err(|error| InquiryError::Remote(error.message))?;
                 Ok(summary.to_string().into())
             }
-            None => Ok(serde_json::to_vec(&self.settings.with_security(&self.gate))?.into()),
+            None => {
+                Ok(serde_json::to_vec(&self.settings.with_security(&self.gate, &self.certificates))?.into())
+            }
         }
     }
 
@@ -74,6 +76,7 @@ impl ClientApi {
             "status": status,
             "latencies": self.metrics.latencies(),
             "refused": self.rejections.recent.counts(),
+            "last_refused_at_tls": self.rejections.recent.last_at_tls(),
         }))
     }
 

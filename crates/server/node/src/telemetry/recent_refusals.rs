@@ -1,6 +1,7 @@
 //! The client requests that a node has refused in the last minute.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use cartwheel_riak::ErrorCode;
@@ -10,12 +11,18 @@ use tokio::time::Instant;
 const WINDOW: Duration = Duration::from_mins(1);
 const STEP: Duration = Duration::from_secs(1);
 
-/// The number of requests for each name of an [`ErrorCode`].
+/// The name under which failed TLS handshakes count.
+pub(crate) const TLS: &str = "tls";
+
+/// The number of refusals for [`TLS`] and for each name of an [`ErrorCode`].
 pub(crate) type RefusalCounts = BTreeMap<String, u64>;
 
-/// The counts of each step, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct RecentRefusals(Mutex<VecDeque<Step>>);
+pub(crate) struct RecentRefusals {
+    /// The oldest first.
+    steps: Mutex<VecDeque<Step>>,
+    last_at_tls: Mutex<Option<String>>,
+}
 
 #[derive(Debug)]
 struct Step {
@@ -33,21 +40,34 @@ impl RecentRefusals {
         ) {
             return;
         }
+        self.add(code.name());
+    }
 
-        let mut steps = self.0.lock();
+    pub fn count_handshake(&self, from: IpAddr, reason: &str) {
+        *self.last_at_tls.lock() = Some(format!("{from}: {reason}"));
+        self.add(TLS);
+    }
+
+    /// Describes the last failed handshake.
+    pub fn last_at_tls(&self) -> Option<String> {
+        self.last_at_tls.lock().clone()
+    }
+
+    fn add(&self, name: &'static str) {
+        let mut steps = self.steps.lock();
         if let Some(step) = steps.back_mut().filter(|step| step.began.elapsed() < STEP) {
-            *step.counts.entry(code.name()).or_default() += 1;
+            *step.counts.entry(name).or_default() += 1;
             return;
         }
         steps.retain(|step| step.began.elapsed() < WINDOW);
         steps.push_back(Step {
             began: Instant::now(),
-            counts: BTreeMap::from([(code.name(), 1)]),
+            counts: BTreeMap::from([(name, 1)]),
         });
     }
 
     pub fn counts(&self) -> RefusalCounts {
-        let steps = self.0.lock();
+        let steps = self.steps.lock();
         let recent = steps.iter().filter(|step| step.began.elapsed() < WINDOW);
 
         let mut counts = RefusalCounts::new();
@@ -71,7 +91,7 @@ mod tests {
             tokio::time::advance(STEP).await;
         }
         assert_eq!(recent.counts(), RefusalCounts::from([("timeout".to_owned(), 59)]));
-        assert_eq!(recent.0.lock().len(), 60);
+        assert_eq!(recent.steps.lock().len(), 60);
 
         tokio::time::advance(WINDOW).await;
         assert_eq!(recent.counts(), RefusalCounts::new());

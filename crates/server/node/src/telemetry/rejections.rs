@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
+use super::challenges::Challenges;
 use super::recent_refusals::RecentRefusals;
 use super::{Labels, PREFIX};
 
@@ -93,6 +94,7 @@ pub(crate) struct Rejections {
     /// Client connections and requests.
     pub clients: RejectionCounter,
     pub recent: RecentRefusals,
+    pub challenges: Challenges,
     requests: Family<Labels<1>, Counter>,
     connections: Family<Labels<1>, Counter>,
 }
@@ -111,6 +113,15 @@ pub struct RejectionReport {
 impl Rejections {
     pub fn count_request(&self, code: ErrorCode) {
         self.requests.get_or_create(&[("reason", code.name())]).inc();
+    }
+
+    pub fn count_unanswered_challenges(&self) {
+        while let Some(challenge) = self.challenges.take_unanswered() {
+            self.count_request(ErrorCode::Denied);
+            if challenge.is_about_data {
+                self.recent.count(ErrorCode::Denied);
+            }
+        }
     }
 
     pub fn count_connection(&self, reason: &'static str) {

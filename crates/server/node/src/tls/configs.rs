@@ -3,19 +3,16 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::client::danger::ServerCertVerifier;
-use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{CertificateError, ClientConfig, Error, ServerConfig};
 
-use super::client_verifier::ClientVerifier;
 use super::expiry::Expiry;
-use super::files::{TlsFileError, authorities, chain, crypto_provider, key, mismatch};
+use super::files::{TlsFileError, chain, crypto_provider, key, mismatch};
 use super::renewal::ServerCertificate;
-use super::revocation_lists::RevocationLists;
+use super::verifier::Verifier;
 use super::{CertificateId, Proof, Withdrawals};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
@@ -25,8 +22,8 @@ pub(super) struct Configs {
     /// Only set for peers, because the node never connects to clients.
     pub client: Option<Arc<ClientConfig>>,
     pub expiry: Expiry,
-    pub revocation_lists: RevocationLists,
-    client_verifier: Arc<dyn ClientCertVerifier>,
+    /// `None` if the node asks for no certificates.
+    pub verifier: Option<Arc<Verifier>>,
     /// Only set for peers, because the node cannot know which authorities and names clients expect.
     own_certificate: Option<OwnCertificate>,
     /// Only set for clients.
@@ -45,39 +42,27 @@ impl Configs {
             unreachable!("`Transport` passes three files")
         };
 
-        let roots = authorities(ca)?;
-        let revocation_lists = RevocationLists::read(ca, certificate)?;
-        let no_verifier = |error: VerifierBuilderError| ca.invalid(error.into());
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), crypto_provider())
-            .with_crls(revocation_lists.lists.clone())
-            .allow_unknown_revocation_status()
-            .build()
-            .map_err(no_verifier)?;
-        let server_verifier = WebPkiServerVerifier::builder_with_provider(roots, crypto_provider())
-            .with_crls(revocation_lists.lists.clone())
-            .allow_unknown_revocation_status()
-            .build()
-            .map_err(no_verifier)?;
+        let verifier = Verifier::new(ca, certificate, None)?;
         let own_certificate = OwnCertificate {
             node: node.to_owned(),
             path: certificate.path.clone(),
             chain: chain(certificate)?,
-            client_verifier: Arc::clone(&verifier),
-            server_verifier: Arc::clone(&server_verifier),
+            verifier: Arc::clone(&verifier),
         };
 
         let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
         let server = ServerConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
-            .with_client_cert_verifier(Arc::clone(&verifier))
+            .with_client_cert_verifier(verifier.clone())
             .with_single_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
 
         let mut client = ClientConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
-            .with_webpki_verifier(server_verifier)
+            .dangerous()
+            .with_custom_certificate_verifier(verifier.clone())
             .with_client_auth_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
         client.resumption = Resumption::disabled();
@@ -86,7 +71,7 @@ impl Configs {
         Ok(Self {
             own_certificate: Some(own_certificate),
             client: Some(Arc::new(client)),
-            ..Self::new(server, verifier, expiry, revocation_lists)
+            ..Self::new(server, Some(verifier), expiry)
         })
     }
 
@@ -100,26 +85,18 @@ impl Configs {
         };
         let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
 
-        let mut revocation_lists = RevocationLists::default();
-        let mut verifier = WebPkiClientVerifier::no_client_auth();
-        if let [ca, ..] = client_ca {
-            let roots = authorities(ca)?;
-            revocation_lists = RevocationLists::read(ca, certificate)?;
-            verifier = WebPkiClientVerifier::builder_with_provider(roots, crypto_provider())
-                .with_crls(revocation_lists.lists.clone())
-                .allow_unknown_revocation_status()
-                .allow_unauthenticated()
-                .build()
-                .map_err(|error| ca.invalid(error.into()))?;
-        }
+        let verifier = client_ca
+            .first()
+            .map(|ca| Verifier::new(ca, certificate, Some(withdrawals.clone())));
+        let verifier = verifier.transpose()?;
 
         let mut server = ServerConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .map_err(unusable)?
-            .with_client_cert_verifier(Arc::new(ClientVerifier {
-                authorities: Arc::clone(&verifier),
-                withdrawals: withdrawals.clone(),
-            }))
+            .with_client_cert_verifier(match &verifier {
+                Some(verifier) => verifier.clone(),
+                None => WebPkiClientVerifier::no_client_auth(),
+            })
             .with_single_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
         server.alpn_protocols = vec![b"http/1.1".to_vec()];
@@ -127,25 +104,19 @@ impl Configs {
         let expiry = Expiry::read(certificate, client_ca.first(), "clients")?;
         Ok(Self {
             server_certificate: Some(ServerCertificate::read(certificate, client_ca.first())?),
-            ..Self::new(server, verifier, expiry, revocation_lists)
+            ..Self::new(server, verifier, expiry)
         })
     }
 
     /// Disables session resumption, so that every connection is verified against the current certificates.
-    fn new(
-        mut server: ServerConfig,
-        client_verifier: Arc<dyn ClientCertVerifier>,
-        expiry: Expiry,
-        revocation_lists: RevocationLists,
-    ) -> Self {
+    fn new(mut server: ServerConfig, verifier: Option<Arc<Verifier>>, expiry: Expiry) -> Self {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         Self {
             server: Arc::new(server),
             client: None,
             expiry,
-            revocation_lists,
-            client_verifier,
+            verifier,
             own_certificate: None,
             server_certificate: None,
         }
@@ -160,22 +131,20 @@ impl Configs {
         at: UnixTime,
     ) -> Result<(), Error> {
         let (own, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
-        match callee.zip(self.own_certificate.as_ref()) {
-            Some((name, peers)) => {
-                let verifier = &peers.server_verifier;
-                verifier
-                    .verify_server_cert(own, intermediates, name, &[], at)
-                    .map(drop)
-            }
-            None => self
-                .client_verifier
-                .verify_client_cert(own, intermediates, at)
-                .map(drop),
-        }
+        let verifier = self.verifier.as_ref().ok_or(CertificateError::UnknownIssuer)?;
+        verifier.verify(own, intermediates, callee, at)
     }
 
     pub fn own_id(&self) -> Option<CertificateId> {
         Proof::of(Some(&self.own_certificate.as_ref()?.chain)).id()
+    }
+
+    /// Fails if these files would give back access that a revocation list in the `previous` ones has withdrawn.
+    pub fn check_lists_after(&self, previous: &Self) -> Result<(), FileError<TlsFileError>> {
+        match self.verifier.as_ref().zip(previous.verifier.as_ref()) {
+            Some((new, old)) => new.lists.check_replaces(&old.lists),
+            None => Ok(()),
+        }
     }
 
     /// Returns why clients that accept the `previous` certificate may reject this one.
@@ -198,15 +167,12 @@ impl Configs {
     }
 }
 
-/// The certificate that this node presents to its peers, with verifiers that match theirs.
+/// The certificate that this node presents to its peers, with a verifier that matches theirs.
 pub(super) struct OwnCertificate {
     pub node: String,
     pub path: PathBuf,
     pub chain: Vec<CertificateDer<'static>>,
-    /// Verifies the certificate the way peers do when this node connects to them.
-    pub client_verifier: Arc<dyn ClientCertVerifier>,
-    /// Verifies the certificate the way peers do when they connect to this node.
-    pub server_verifier: Arc<WebPkiServerVerifier>,
+    pub verifier: Arc<Verifier>,
 }
 
 impl OwnCertificate {
@@ -229,14 +195,9 @@ impl OwnCertificate {
         let name = ServerName::try_from(self.node.as_str());
         let now = UnixTime::now();
 
-        self.client_verifier.verify_client_cert(own, intermediates, now)?;
-        self.server_verifier.verify_server_cert(
-            own,
-            intermediates,
-            &name.map_err(|_| wrong_name())?,
-            &[],
-            now,
-        )?;
+        self.verifier.verify(own, intermediates, None, now)?;
+        self.verifier
+            .verify(own, intermediates, Some(&name.map_err(|_| wrong_name())?), now)?;
 
         // The peer handshake does not accept wildcard names.
         if Proof::of(Some(&self.chain)).proves_name(&self.node) {

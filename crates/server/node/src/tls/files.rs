@@ -3,15 +3,16 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rustls::RootCertStore;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::VerifierBuilderError;
-use rustls::{CertRevocationListError, RootCertStore};
 use x509_parser::error::X509Error;
 use x509_parser::x509::X509Version;
 
 use super::error_text::{UNSUPPORTED_SIGNATURE, describe_defect, describe_refusal};
+use super::revocation_list::ListDefect;
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
@@ -80,28 +81,14 @@ pub enum TlsFileError {
     SeveralHolders,
     #[error("contains binary data; convert a revocation list to PEM with `openssl crl -inform DER -in FILE`")]
     BinaryList,
-    #[error(
-        "has a revocation list that is damaged, or whose signature does not match the authority of that name"
-    )]
-    DamagedList,
-    #[error(
-        "has a revocation list that cannot be used ({0:?}); it must be a full list of version 2, for which \
-         `openssl ca` needs the setting `crlnumber`"
-    )]
-    UnsupportedList(CertRevocationListError),
+    #[error("has a revocation list that is damaged: number {position} in the file")]
+    UnreadableList { position: usize },
+    #[error("the revocation list of {issuer} {defect}")]
+    List { issuer: String, defect: ListDefect },
     #[error(transparent)]
     Verifier(VerifierBuilderError),
     #[error(transparent)]
     ProtocolVersions(rustls::Error),
-}
-
-impl From<VerifierBuilderError> for TlsFileError {
-    fn from(error: VerifierBuilderError) -> Self {
-        match error {
-            VerifierBuilderError::InvalidCrl(error) => Self::UnsupportedList(error),
-            other => Self::Verifier(other),
-        }
-    }
 }
 
 fn describe_pem_error(error: &Error) -> String {
@@ -160,8 +147,18 @@ fn is_version_1(certificate: &FileContent) -> bool {
 }
 
 pub(super) fn authorities(file: &FileContent) -> Result<Arc<RootCertStore>, FileError<TlsFileError>> {
+    authorities_except(file, |_| false)
+}
+
+pub(super) fn authorities_except(
+    file: &FileContent,
+    is_excluded: impl Fn(&CertificateDer<'_>) -> bool,
+) -> Result<Arc<RootCertStore>, FileError<TlsFileError>> {
     let mut roots = RootCertStore::empty();
-    for certificate in chain(file)? {
+    for certificate in chain(file)?
+        .into_iter()
+        .filter(|certificate| !is_excluded(certificate))
+    {
         roots
             .add(certificate)
             .map_err(|error| file.invalid(TlsFileError::NoAuthority(error)))?;

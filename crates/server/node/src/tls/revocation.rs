@@ -11,6 +11,7 @@ use super::files::{TlsFileError, chain};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
+const KEY: &str = "revoked-key";
 const OLDER_THAN: &str = "revoked-older";
 
 /// What the cluster needs to recognize a certificate.
@@ -73,10 +74,15 @@ impl Revocation {
     /// Returns the name of this revocation's entry in the cluster's metadata.
     pub(crate) fn entry_name(&self) -> Vec<u8> {
         let name = match self {
-            Self::Key(revoked) => json!(["revoked-key", revoked.key]),
+            Self::Key(revoked) => json!([KEY, revoked.key]),
             Self::OlderThan(kept) => json!([OLDER_THAN, kept.name, kept.key]),
         };
         name.to_string().into_bytes()
+    }
+
+    pub(crate) fn is_entry_name(name: &[u8]) -> bool {
+        serde_json::from_slice::<Vec<String>>(name)
+            .is_ok_and(|list| list.first().is_some_and(|kind| kind == KEY || kind == OLDER_THAN))
     }
 
     /// Returns the revocation in `metadata` that has the same entry as this one.

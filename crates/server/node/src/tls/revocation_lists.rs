@@ -1,32 +1,35 @@
-//! The certificate revocation lists (CRLs) in a file of authorities.
+//! The certificate revocation lists (CRLs) in a file of authorities. Only this module reads them.
 //!
 //! An authority needs no list, and an expired list stays in force. Refusing all certificates in these cases
 //! would stop a whole cluster on a date that nobody has chosen.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use x509_parser::revocation_list::CertificateRevocationList;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
 use super::files::{TlsFileError, chain, pem};
+use super::revocation_list::{ListDefect, RevocationList, Signer, has_issued, name};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 use crate::health::verdict::FileFacts;
 use crate::runtime::unix_seconds;
-use crate::util::printable::printable;
 
 /// The tag of an object identifier, which every DER file contains, and no text does.
 const DER_TAG: u8 = 0x06;
-const ISSUER_CHARS_MAX: usize = 200;
 
-#[derive(Default)]
+#[derive(Debug)]
 pub(super) struct RevocationLists {
-    /// The newest first, because rustls uses only the first list that applies to a certificate.
-    pub lists: Vec<CertificateRevocationListDer<'static>>,
-    /// When the newest list of each issuer expires, by its description.
-    expiries: BTreeMap<String, Option<i64>>,
+    path: PathBuf,
+    /// The authorities in the file, and the intermediates of the node's own certificate.
+    pub signers: Vec<CertificateDer<'static>>,
+    /// The signers that are revoked, or that a revoked one has issued.
+    revoked_signers: Vec<CertificateDer<'static>>,
+    /// The newest list of each signer and part.
+    pub lists: Vec<RevocationList>,
 }
 
 impl RevocationLists {
@@ -36,69 +39,133 @@ impl RevocationLists {
         if ca.bytes.contains(&DER_TAG) {
             return Err(ca.invalid(TlsFileError::BinaryList));
         }
-        let encoded: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(pem(ca)).collect();
-        let encoded = encoded.map_err(|error| ca.invalid(TlsFileError::NotPem(error)))?;
-        let signers = [chain(ca)?, chain(certificate)?].concat();
 
-        let mut parsed = Vec::new();
-        for der in encoded.iter().rev() {
-            let (_, list) =
-                x509_parser::parse_x509_crl(der).map_err(|_| ca.invalid(TlsFileError::DamagedList))?;
-            check_signature(&list, &signers, ca)?;
-            parsed.push((der, list));
-        }
-        parsed.sort_by_key(|(_, list)| Reverse((list.last_update().timestamp(), list.crl_number().cloned())));
-
-        let mut lists = Self::default();
-        for (der, list) in parsed {
-            let issuer = printable(list.issuer().to_string().as_bytes(), ISSUER_CHARS_MAX);
-            let description = format!("{}, the revocation list of {issuer}", ca.path.display());
-            let expires = list.next_update().map(|time| time.timestamp());
-            lists.expiries.entry(description).or_insert(expires);
-            lists.lists.push(der.clone());
+        let signers = [chain(ca)?, chain(certificate)?.split_off(1)].concat();
+        let mut lists = Self {
+            path: ca.path.clone(),
+            lists: read_newest(ca, &parse_all(&signers))?,
+            signers,
+            revoked_signers: Vec::new(),
+        };
+        while let Some(signer) = lists.signers.iter().find(|signer| lists.is_newly_revoked(signer)) {
+            lists.revoked_signers.push(signer.clone());
         }
         Ok(lists)
     }
 
+    fn is_newly_revoked(&self, signer: &CertificateDer<'_>) -> bool {
+        !self.revoked_signers.iter().any(|known| known[..] == signer[..]) && self.revokes(signer)
+    }
+
+    /// Returns whether a list has the certificate, or has the only certificates of its issuer.
+    pub fn revokes(&self, der: &CertificateDer<'_>) -> bool {
+        if self.lists.is_empty() {
+            return false;
+        }
+        let Ok((_, certificate)) = parse_x509_certificate(der) else {
+            // It may be on a list.
+            return true;
+        };
+
+        // An authority whose certificate was replaced has a revoked one and a valid one.
+        let has_revoked_issuer = parse_all(&self.revoked_signers)
+            .iter()
+            .any(|signer| has_issued(signer, &certificate));
+        self.lists.iter().any(|list| list.revokes(&certificate))
+            || (has_revoked_issuer && !self.has_valid_issuer(&certificate))
+    }
+
+    fn has_valid_issuer(&self, certificate: &X509Certificate<'_>) -> bool {
+        let mut valid = self
+            .signers
+            .iter()
+            .filter(|signer| !self.revoked_signers.contains(signer));
+        valid.any(|der| parse_x509_certificate(der).is_ok_and(|(_, signer)| has_issued(&signer, certificate)))
+    }
+
+    /// Fails if `previous` has a later list than these, of an authority that is still here.
+    pub fn check_replaces(&self, previous: &Self) -> Result<(), FileError<TlsFileError>> {
+        let signers = parse_all(&self.signers);
+        for old in previous.lists.iter().filter(|old| !old.serials.is_empty()) {
+            let is_needed = match &old.signer {
+                Signer::Known(key) => signers.iter().any(|signer| signer.public_key().raw == key),
+                // Its issuer may be an intermediate of any authority.
+                Signer::Unknown(_) => previous
+                    .signers
+                    .iter()
+                    .all(|signer| self.signers.contains(signer)),
+            };
+            let is_current = |new: &RevocationList| {
+                let is_of_same_key = new.signer == old.signer || matches!(old.signer, Signer::Unknown(_));
+                new.issuer == old.issuer && is_of_same_key && new.version >= old.version
+            };
+            if is_needed && !self.lists.iter().any(is_current) {
+                let error = TlsFileError::List {
+                    issuer: old.issuer.clone(),
+                    defect: ListDefect::Lost,
+                };
+                return Err(FileError::invalid(&self.path, error));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn add_to_checksum(&self, checksum: u32) -> u32 {
+        let serials = self.lists.iter().flat_map(|list| &list.serials);
+        serials.fold(checksum, |checksum, serial| {
+            crc32c::crc32c_append(checksum, &serial.to_bytes_be())
+        })
+    }
+
     /// Adds the expired lists to `facts`.
     pub fn check(&self, facts: &mut FileFacts) {
-        for (description, expires) in &self.expiries {
+        for RevocationList { issuer, expires, .. } in &self.lists {
             if expires.is_some_and(|expires| expires < unix_seconds()) {
                 facts.expiring.insert(format!(
-                    "{description}: it has expired, and is still enforced; add a current one"
+                    "{}, the revocation list of {issuer}: it has expired, and is still enforced; add a current one",
+                    self.path.display()
                 ));
             }
         }
     }
 }
 
-/// Checks `list` against those `signers` that it names as its issuer. With a wrong signature, rustls would
-/// refuse every certificate of the issuer.
-fn check_signature(
-    list: &CertificateRevocationList<'_>,
-    signers: &[CertificateDer<'_>],
+fn parse_all<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<X509Certificate<'a>> {
+    let parsed = certificates.iter().flat_map(|der| parse_x509_certificate(der));
+    parsed.map(|(_, certificate)| certificate).collect()
+}
+
+fn read_newest(
     ca: &FileContent,
-) -> Result<(), FileError<TlsFileError>> {
-    let issuers: Vec<_> = signers
-        .iter()
-        .filter_map(|signer| Some(x509_parser::parse_x509_certificate(signer).ok()?.1))
-        .filter(|signer| signer.subject().as_raw() == list.issuer().as_raw())
-        .collect();
-    if issuers
-        .iter()
-        .any(|issuer| list.verify_signature(issuer.public_key()).is_err())
-    {
-        return Err(ca.invalid(TlsFileError::DamagedList));
+    signers: &[X509Certificate<'_>],
+) -> Result<Vec<RevocationList>, FileError<TlsFileError>> {
+    let mut all = Vec::new();
+    for (der, position) in CertificateRevocationListDer::pem_slice_iter(pem(ca)).zip(1..) {
+        let der = der.map_err(|error| ca.invalid(TlsFileError::NotPem(error)))?;
+        let (_, list) =
+            parse_x509_crl(&der).map_err(|_| ca.invalid(TlsFileError::UnreadableList { position }))?;
+        let issuer = name(list.issuer());
+        all.push(
+            RevocationList::new(&list, signers)
+                .map_err(|defect| ca.invalid(TlsFileError::List { issuer, defect }))?,
+        );
     }
+    all.sort_by(|one, other| one.version.cmp(&other.version));
+
+    let series = |list: &RevocationList| (list.issuer.clone(), list.signer.clone(), list.part.clone());
+    let newest = BTreeMap::from_iter(all.into_iter().map(|list| (series(&list), list)));
 
     // This is no error, because a list that is left behind must not keep its authority from being removed.
-    if issuers.is_empty() {
+    for list in newest
+        .values()
+        .filter(|list| matches!(list.signer, Signer::Unknown(_)))
+    {
         tracing::warn!(
             file = %ca.path.display(),
-            issuer = list.issuer().to_string(),
+            issuer = list.issuer,
             "a revocation list is from no authority in its file, and has no effect unless its issuer is an \
              intermediate of one"
         );
     }
-    Ok(())
+    Ok(newest.into_values().collect())
 }

@@ -108,6 +108,9 @@ impl Transport {
     ) -> Result<Self, FileError<TlsFileError>> {
         let files = ReloadedFiles::open(subject, paths, move |files, present| {
             let new = read(files)?;
+            if let Some(present) = present {
+                new.check_lists_after(present)?;
+            }
             check_replacement(&new, present)?;
             Ok(new)
         })?;
@@ -115,6 +118,10 @@ impl Transport {
         let reminder = Reminder::default();
         reminder.remind(&files.present().expiry);
         Ok(Self(Some(Arc::new(NodeTls { files, reminder }))))
+    }
+
+    pub(super) fn configs(&self) -> Option<Arc<Configs>> {
+        Some(self.0.as_ref()?.files.present())
     }
 
     pub fn has_tls(&self) -> bool {
@@ -184,7 +191,9 @@ impl Transport {
         let Some(tls) = &self.0 else { return };
         let configs = tls.files.present();
         configs.expiry.check(facts);
-        configs.revocation_lists.check(facts);
+        if let Some(verifier) = &configs.verifier {
+            verifier.lists.check(facts);
+        }
 
         // If the node's own certificate is outside its validity period, that has just been reported.
         if configs.expiry.problem().is_none()

@@ -71,7 +71,9 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
     let mut op = put.op(body);
 
     if let Some(read) = put.read_op() {
-        let read = Step::new(id, &key, read, put.timeout).without_sloppy_read();
+        let read = Step::new(id, &key, read, put.timeout)
+            .part_of_write()
+            .without_sloppy_read();
         let found = Outcome::of(read.run(node).await);
         if let Some(response) = put.check_preconditions(id, &found.result) {
             return Ok(found.mark(response));
@@ -99,7 +101,7 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
     let write = match delete.context() {
         Some(context) => delete.write_op(context.clone()),
         None => {
-            let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout);
+            let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout).part_of_write();
             let read = if delete.is_conditional() {
                 read.without_sloppy_read().run(node).await
             } else {
@@ -149,7 +151,9 @@ pub async fn data_type<B: AsRef<Bytes>>(
     }
 
     if let Some(read) = call.read_op() {
-        let read = Step::new(id, &key, read, call.timeout).without_sloppy_read();
+        let read = Step::new(id, &key, read, call.timeout)
+            .part_of_write()
+            .without_sloppy_read();
         let found = Outcome::of(read.run(node).await);
         if let Some(response) = call.check_preconditions(id, &found.result) {
             return Ok(found.mark(response));

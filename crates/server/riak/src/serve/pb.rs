@@ -1,5 +1,6 @@
 //! Serves objects, data types and properties over protocol buffers.
 
+use cartwheel_core::membership::PlanError;
 mod dispatch;
 mod listing;
 
@@ -69,7 +70,7 @@ pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal
     let write = match &delete.context {
         Some(context) => Some(delete.write_op(context.clone())),
         None => {
-            let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout);
+            let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout).part_of_write();
             delete.write_op_after(&read_for_delete(node, read).await?)
         }
     };
@@ -180,8 +181,10 @@ async fn change_props(node: &impl Node, owner: &Owner, op: AdminOp) -> Result<()
     node.change_props(owner, op)
         .await
         .map_err(|error| match error.cause {
-            Some(cause) => props::to_refusal(owner, &cause),
-            None => error.fallback.into(),
+            Some(cause) if matches!(*cause, PlanError::Props(_) | PlanError::Type(_)) => {
+                props::to_refusal(owner, &cause)
+            }
+            _ => error.fallback.into(),
         })
 }
 

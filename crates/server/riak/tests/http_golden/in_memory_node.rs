@@ -88,7 +88,9 @@ impl Default for InMemoryNode {
             cluster
                 .create_type(ME, name.into(), props)
                 .expect("the properties are valid");
-            cluster.activate_type(name.as_bytes()).expect("was created");
+            cluster
+                .activate_type(NodeId(1), name.as_bytes())
+                .expect("was created");
         }
         Self {
             keys: HashMap::new(),

@@ -6,7 +6,7 @@ use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
-    AntiEntropyMessage, DotsMessage, LinkMessage, LivenessMessage, MembershipMessage, ReapMessage,
+    AntiEntropyMessage, DotsMessage, LinkMessage, LivenessMessage, MembershipMessage, ReapMessage, Receipt,
     ReportMessage,
 };
 use cartwheel_core::ring::Partition;
@@ -373,9 +373,15 @@ impl From<&MembershipMessage> for proto::Membership {
                 nonce,
                 is_proven,
             }),
-            MembershipMessage::State { cluster, ready } => Body::State(proto::ClusterState {
+            MembershipMessage::State {
+                cluster,
+                ready,
+                receipt,
+            } => Body::State(proto::ClusterState {
                 cluster: cluster_bytes(cluster),
                 ready: *ready,
+                wants_receipt: *receipt == Receipt::Wanted,
+                is_receipt: *receipt == Receipt::Given,
             }),
         };
         Self { body: Some(body) }
@@ -419,9 +425,19 @@ impl TryFrom<proto::Membership> for MembershipMessage {
                 },
                 is_proven,
             }),
-            Body::State(proto::ClusterState { cluster, ready }) => Self::State {
+            Body::State(proto::ClusterState {
+                cluster,
+                ready,
+                wants_receipt,
+                is_receipt,
+            }) => Self::State {
                 cluster: Arc::new(decode_cluster(&cluster)?),
                 ready,
+                receipt: match (wants_receipt, is_receipt) {
+                    (true, _) => Receipt::Wanted,
+                    (false, true) => Receipt::Given,
+                    (false, false) => Receipt::None,
+                },
             },
         })
     }

@@ -17,7 +17,7 @@ use cartwheel_core::membership::{
 };
 use cartwheel_core::message::{
     AntiEntropyMessage, DotsMessage, ForwardMessage, LinkMessage, LivenessMessage, MembershipMessage,
-    Message, ReapMessage, ReplicaError, ReplicaMessage, ReportMessage,
+    Message, ReapMessage, Receipt, ReplicaError, ReplicaMessage, ReportMessage,
 };
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use cartwheel_core::storage::StorageError;
@@ -549,6 +549,7 @@ fn a_cluster_state() {
     assert_eq!(hex(&bytes), CLUSTER);
     assert_eq!(decode_cluster(&bytes), Ok(cluster()));
     let state = MembershipMessage::State {
+        receipt: Receipt::None,
         cluster: Arc::new(cluster()),
         ready: true,
     };

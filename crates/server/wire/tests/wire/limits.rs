@@ -517,7 +517,7 @@ fn a_request_with_a_name_that_is_too_long_can_be_decoded() {
     let changes = vec![(vec![b'x'; METADATA_NAME_BYTES_MAX + 1], None)];
     let request = Input::Admin(AdminRequest {
         call: CallId(1),
-        op: AdminOp::SetMetadata { changes },
+        op: AdminOp::SetMetadata { changes, base: None },
     });
     assert_eq!(decode_input(encode_input(&request).into()), Ok(request));
 }

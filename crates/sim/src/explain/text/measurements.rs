@@ -248,7 +248,7 @@ fn costs(report: &Report) -> Vec<String> {
         (measured.converge_us, "to converge"),
         (measured.detect_first_us, "until a node suspects a stopped one"),
         (measured.detect_all_us, "until all do"),
-        (measured.spread_us, "until all have new properties"),
+        (measured.spread_us, "until all know a change"),
     ];
     let times = times
         .iter()

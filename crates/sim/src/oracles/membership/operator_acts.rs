@@ -1,4 +1,4 @@
-//! Part of `RingConverge`: an operator action that a node acknowledged takes effect, unless that node loses
+//! Part of `RingConverge`: a membership change that a node acknowledged takes effect, unless that node loses
 //! its disk or a later action overrides it.
 
 use std::collections::BTreeSet;
@@ -60,11 +60,7 @@ impl OperatorActOracle {
             _ => {}
         }
 
-        let is_planning = matches!(
-            op,
-            AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan
-        );
-        if !is_planning {
+        if matches!(op, AdminOp::Commit { .. } | AdminOp::Cancel { .. }) {
             self.calls.insert((node, *call));
         }
     }
@@ -185,17 +181,6 @@ impl OperatorActOracle {
 
     /// Names an action that is in the `saved` cluster state, but not in the `last` one of the run.
     fn find_lost_action(&self, saved: &Cluster, last: &Cluster) -> Option<&'static str> {
-        for (bucket, props) in saved.props.iter() {
-            if last.props.get(bucket) < Some(props) {
-                return Some("bucket properties");
-            }
-        }
-        for (name, acked) in saved.types.iter() {
-            if last.types.get(name).map(|kept| &kept.props) < Some(&acked.props) {
-                return Some("a bucket type");
-            }
-        }
-
         for &node in saved.members.keys() {
             let may_be_cancelled =
                 self.was_cancel_tried && has_begun_to_leave(last, node) && saved.is_active(node);

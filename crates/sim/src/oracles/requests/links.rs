@@ -114,7 +114,12 @@ impl LinkOracle {
         self.delays.forget_before(turn.queued_ns);
         let delay_ns = self.delays.since(turn.queued_ns);
         let allowed_ns = OVERSHOOT * (2 * delay_ns + DELAY_NS + self.time_ns(self.limits.small_bytes_max));
-        if leaves_ns > turn.due_ns.max(self.released_ns) + allowed_ns {
+        let late_ns = leaves_ns.saturating_sub(turn.due_ns.max(self.released_ns));
+        if late_ns <= allowed_ns && late_ns > allowed_ns - OVERSHOOT * 2 * delay_ns {
+            // The network has held this one back, and later ones wait behind it.
+            self.released_ns = leaves_ns;
+        }
+        if late_ns > allowed_ns {
             let (from, to) = self.ends;
             let facts = found(ViolationKind::Other, from.id(), turn.queued_ns).peer(to.number());
             findings.add(Invariant::LinksFlow, facts, || {

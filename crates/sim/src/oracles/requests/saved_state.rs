@@ -38,6 +38,7 @@ impl SavedStateOracle {
         self.note_result(snapshot, node);
         if let Input::Admin(request) = input
             && request.op != AdminOp::Plan
+            && !request.op.changes_settings()
         {
             *NodeIndex::from_id(node).entry_in(&mut self.latest_calls) = Some(request.call);
         }
@@ -141,12 +142,6 @@ impl SavedStateOracle {
     }
 }
 
-/// Returns whether `saved` is at least as new as `result` in its staged changes, ring and properties.
 fn has_operator_changes(saved: &Cluster, result: &Cluster) -> bool {
-    let mut props = result.props.iter();
-    let mut types = result.types.iter();
-    saved.staged >= result.staged
-        && saved.ring.version() >= result.ring.version()
-        && props.all(|(bucket, props)| saved.props.get(bucket) >= Some(props))
-        && types.all(|(name, new)| saved.types.get(name).map(|kept| &kept.props) >= Some(&new.props))
+    saved.staged >= result.staged && saved.ring.version() >= result.ring.version()
 }

@@ -198,7 +198,7 @@ impl Simulator<'_> {
         let loss = self.apply_damage(node, what, &mut draws);
 
         if what == DiskDamage::ClusterFile {
-            self.oracle.on_cluster_state_lost(self.queue.now(), node);
+            self.inform(|oracle, snapshot| oracle.on_cluster_state_lost(snapshot, node));
         }
         self.meter.count(Counter::DamagedDisks);
         self.report_loss(node, &loss);

@@ -166,7 +166,7 @@ impl Simulator<'_> {
         self.nodes[node].exists = false;
         self.lose_power(node);
         self.faults.healing.note_loss(self.queue.now(), 0);
-        self.oracle.on_node_destroyed();
+        self.inform(|oracle, snapshot| oracle.on_node_destroyed(snapshot));
         self.record(|recorder, snapshot| recorder.record_disk(snapshot, node, |_| Occasion::Destruction));
     }
 

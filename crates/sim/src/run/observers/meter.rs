@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::Cluster;
 use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::ring::{Phase, RingVersion};
 use cartwheel_core::{Answer, Event as CoreEvent, Input, Output, Purpose};
@@ -47,7 +48,8 @@ pub(crate) struct Meter {
     detect_first_ns: Mean,
     detect_all_ns: Mean,
     /// The time of the first property change that has not reached every member yet.
-    spreading_since_ns: Option<u64>,
+    /// When an operator asked for the change that is spreading, and a state that has it.
+    spreading: Option<(u64, Cluster)>,
     spread_ns: Mean,
     pub converged_ns: Option<u64>,
     pub false_suspicions: u64,
@@ -217,8 +219,13 @@ impl Meter {
         self.bytes[traffic as usize] += bytes;
     }
 
-    pub fn on_setting_changed(&mut self, now_ns: u64) {
-        self.spreading_since_ns.get_or_insert(now_ns);
+    /// Starts to time a change that `node` has made, unless an earlier one is still spreading.
+    pub fn on_change(&mut self, asked_ns: u64, node: NodeIndex, nodes: &Nodes) {
+        if self.spreading.is_none() {
+            self.spreading = nodes[node]
+                .status()
+                .map(|status| (asked_ns, status.cluster().clone()));
+        }
     }
 
     /// Measures a finished request. Returns its staleness if it is a get of a plain value.
@@ -360,13 +367,17 @@ impl Meter {
         traffic
     }
 
-    /// Checks whether a property change has reached all members. Call this after a node has handled gossip.
+    /// Checks whether the change has reached all members. Call this after a node has handled gossip.
     pub fn measure_spread(&mut self, now_ns: u64, nodes: &Nodes) {
-        if let Some(since_ns) = self.spreading_since_ns
-            && nodes.cluster_states_agree()
-        {
-            self.spread_ns.add(now_ns - since_ns);
-            self.spreading_since_ns = None;
+        let has_spread = |(_, changed): &mut (u64, Cluster)| {
+            let mut members = nodes.remaining().filter_map(|process| process.status());
+            members.all(|status| {
+                let cluster = status.cluster();
+                cluster.ring.version() >= changed.ring.version() && cluster.has_settings_of(changed)
+            })
+        };
+        if let Some((asked_ns, _)) = self.spreading.take_if(has_spread) {
+            self.spread_ns.add(now_ns - asked_ns);
         }
     }
 

@@ -23,6 +23,7 @@ pub(crate) struct SettingTask {
     /// `None` if the setting does not come from a fault.
     origin: Option<Origin>,
     pub state: SettingState,
+    asked_ns: u64,
 }
 
 impl SettingTask {
@@ -32,22 +33,14 @@ impl SettingTask {
             _ => Counter::TypesSet,
         }
     }
-
-    /// A node that could not save an active type forgets it when it stops.
-    fn has_unsaved_type(&self, nodes: &Nodes) -> bool {
-        let (AdminOp::CreateType { name, .. } | AdminOp::ActivateType { name }) = &self.op else {
-            return false;
-        };
-        let saved = nodes[self.node].disk.cluster.as_ref();
-        !saved.is_some_and(|cluster| cluster.has_type(name))
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SettingState {
-    /// The operator has not sent a request yet.
+    /// No request is in flight.
     Open,
-    Requested(CallId),
+    /// The request went to the node during its start with this number.
+    Requested(CallId, u32),
     Done,
 }
 
@@ -64,6 +57,7 @@ impl Operator {
             op,
             origin,
             state: SettingState::Open,
+            asked_ns: 0,
         });
         self.attempt_setting_task(console, self.settings.len() - 1)
     }
@@ -86,12 +80,15 @@ impl Operator {
         console
             .queue
             .schedule(RETRY_NS, Event::SettingTask { task: index });
-        if !is_up {
+        let is_in_flight =
+            matches!(task.state, SettingState::Requested(_, start) if process.runs_since(start));
+        if !is_up || is_in_flight {
             return None;
         }
 
         let call = console.calls.next_id();
-        self.settings[index].state = SettingState::Requested(call);
+        self.settings[index].state = SettingState::Requested(call, process.starts);
+        self.settings[index].asked_ns = console.queue.now();
         Some((node, AdminRequest { call, op }))
     }
 
@@ -119,17 +116,17 @@ impl Operator {
     }
 
     pub fn on_setting_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) {
-        let requested = SettingState::Requested(reply.call);
         let may_get_type = self.may_get_type(console.nodes);
         let may_get_active_type = self.may_get_active_type(console.nodes);
-        let task = self.settings.iter_mut().find(|task| task.state == requested);
+        let task = self
+            .settings
+            .iter_mut()
+            .find(|task| matches!(task.state, SettingState::Requested(call, _) if call == reply.call));
         let Some(task) = task else { return };
 
         let strike = match &reply.result {
             Ok(_) => Ok(()),
-            Err(PlanError::Type(TypeError::AlreadyActive)) if !task.has_unsaved_type(console.nodes) => {
-                Err("another operator had activated the type")
-            }
+            Err(PlanError::Type(TypeError::AlreadyActive)) => Err("another operator had activated the type"),
             // No retry could succeed.
             Err(PlanError::Type(TypeError::Undefined))
                 if !may_get_type && !console.queue.is_fault_phase() =>
@@ -145,7 +142,10 @@ impl Operator {
                 Err("the properties were invalid, perhaps only together with earlier ones")
             }
             // The next attempt is already scheduled.
-            Err(_) => return,
+            Err(_) => {
+                task.state = SettingState::Open;
+                return;
+            }
         };
 
         task.state = SettingState::Done;
@@ -155,7 +155,8 @@ impl Operator {
         if strike.is_ok() {
             console.meter.count(task.counter());
             console.meter.features.note(Feature::PropsChange);
-            console.meter.on_setting_changed(console.queue.now());
+            console.meter.on_change(task.asked_ns, task.node, console.nodes);
+            console.meter.measure_spread(console.queue.now(), console.nodes);
         }
     }
 }

@@ -193,6 +193,7 @@ shared_keys! {
     decrements: Option<Probability>,
     ledger_every: Option<Span>,
     ledger_writers: Option<u32>,
+    settings_every: Option<Span>,
     routing: Option<Routing>,
     backoff: Option<Span>,
     backoff_max: Option<Span>,

@@ -21,7 +21,6 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.workload.buckets = buckets.min(scenario.workload.keys);
     for bucket in 0..scenario.workload.buckets {
         let n_val = Some(stream.between(1, u64::from(scenario.cluster.n)) as u8);
-        // Set all properties on the same node, so that no change overwrites another.
         scenario.fault.push(Fault::SetProps {
             at: Span::from_ms(1),
             node: 1,
@@ -99,6 +98,16 @@ pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut ScenarioFile) {
 
     if scenario.fault.iter().any(keeps_one_value) {
         scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
+    }
+}
+
+/// For one seed in five, has administrators change users and properties throughout the run.
+pub(super) fn draw_administrators(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let changes = pick(stream, &[10, 30]);
+    // Their changes would start fetches that only anti-entropy finishes, and count as load on a simulated device.
+    let is_possible = scenario.cluster.anti_entropy && scenario.disk.device.is_none();
+    if stream.below(5) == 0 && is_possible {
+        scenario.workload.settings_every = Some(Span::from_ms(scenario.duration.ns() / 1_000_000 / changes));
     }
 }
 

@@ -283,7 +283,7 @@ fn gossip(message: &MembershipMessage) -> Summary {
         MembershipMessage::Occupied(_) => {
             Summary::new(MessageKind::Occupied, "peers accept another process of this node")
         }
-        MembershipMessage::State { cluster, ready } => {
+        MembershipMessage::State { cluster, ready, .. } => {
             let ring = cluster.ring.version();
             let members = cluster.members.len();
             let text = format!("{members} members, ring {ring}{}", readiness(*ready));

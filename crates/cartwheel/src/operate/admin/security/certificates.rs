@@ -1,12 +1,14 @@
 //! `cartwheel admin security revoke-certificate`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Result;
-use cartwheel_cli::output::{print_line, print_refusal, report_bad_input};
-use cartwheel_node::{CertificateId, Revocation, SecurityRequest};
+use bytes::Bytes;
+use cartwheel_cli::output::{print_line, print_refusal, report_bad_input, warn};
+use cartwheel_node::{Authorities, CertificateId, Revocation, SecurityRequest};
+use http::{Method, StatusCode};
 
 use super::Force;
 use crate::common::client::Client;
@@ -45,6 +47,14 @@ pub async fn revoke(args: &Args, force: Force, client: &Client) -> Result<ExitCo
         );
     }
 
+    if !force.force && !is_trusted(&args.file, client).await? {
+        return print_refusal(&format!(
+            "no authority that {client} trusts has issued {}, so revoking it would take no access away. If an \
+             intermediate has, append that to the file. Nothing was changed; --force makes the change anyway",
+            args.file.display()
+        ));
+    }
+
     let done = match &revocation {
         Revocation::Key(revoked) => format!(
             "revoked the certificate of {:?} that is valid from {}",
@@ -64,6 +74,24 @@ pub async fn revoke(args: &Args, force: Force, client: &Client) -> Result<ExitCo
         Err(why) => return print_refusal(&why),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+async fn is_trusted(certificate: &Path, client: &Client) -> Result<bool> {
+    let response = client
+        .send(Method::GET, "/cartwheel/authorities", Bytes::new())
+        .await?;
+    // An upgrade must not stand in the way of a revocation.
+    if response.status() == StatusCode::NOT_FOUND {
+        warn(&format!(
+            "{client} runs 0.2.0, and cannot tell whether the certificate is from this cluster"
+        ));
+        return Ok(true);
+    }
+
+    let authorities: Authorities = client.decode(&response)?;
+    authorities
+        .have_issued(certificate)
+        .map_err(|error| anyhow::anyhow!("{error}"))
 }
 
 /// Formats the start of a certificate's validity.

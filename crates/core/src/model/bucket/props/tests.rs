@@ -296,7 +296,7 @@ fn a_bucket_that_turns_off_last_write_wins_has_the_allow_mult_of_its_type() {
         cluster
             .create_type(NodeId(1), b"cache".to_vec(), of_type)
             .unwrap();
-        cluster.activate_type(b"cache").unwrap();
+        cluster.activate_type(NodeId(1), b"cache").unwrap();
         let key = Key::typed(b"cache", b"pages", b"home");
         let own = Props {
             last_write_wins: Some(false),

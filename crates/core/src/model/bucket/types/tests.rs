@@ -64,7 +64,7 @@ fn run_step(cluster: &mut Cluster, by: NodeId, name: Vec<u8>, step: Step) {
     let before = cluster.clone();
     let is_accepted = match step {
         Step::Create(props) => cluster.create_type(by, name, props).is_ok(),
-        Step::Activate => cluster.activate_type(&name).is_ok(),
+        Step::Activate => cluster.activate_type(by, &name).is_ok(),
         Step::Update(props) => cluster.set_type_props(by, &name, props).is_ok(),
         Step::SetBucketProps(props) => cluster.set_props(by, bucket(&name), props).is_ok(),
         Step::SetMetadata(value) => {
@@ -150,7 +150,7 @@ cartwheel_laws::laws! {
         let mut cluster = cluster();
         let name = b"t".to_vec();
         let Ok(()) = cluster.create_type(NodeId(1), name.clone(), of_type) else { return true };
-        cluster.activate_type(&name).unwrap();
+        cluster.activate_type(NodeId(1), &name).unwrap();
         let of_type = cluster.effective_props_of(&bucket(&name), &defaults());
         let Ok(()) = cluster.set_props(NodeId(1), bucket(&name), own) else { return true };
         let own = cluster.props_of(&bucket(&name));
@@ -179,7 +179,9 @@ fn cluster_with_type(props: Props) -> Cluster {
     cluster
         .create_type(NodeId(1), b"t".to_vec(), props)
         .expect("the properties are valid");
-    cluster.activate_type(b"t").expect("the bucket type exists");
+    cluster
+        .activate_type(NodeId(1), b"t")
+        .expect("the bucket type exists");
     cluster
 }
 
@@ -199,7 +201,7 @@ fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
         n_val: Some(1),
         ..Props::default()
     };
-    assert_eq!(cluster.activate_type(&name), Err(TypeError::Undefined));
+    assert_eq!(cluster.activate_type(NodeId(1), &name), Err(TypeError::Undefined));
     assert_eq!(
         cluster.set_type_props(me, &name, one.clone()),
         Err(TypeError::NotActive)
@@ -219,8 +221,12 @@ fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
         Ok(()),
         "an inactive type can be created again"
     );
-    assert_eq!(cluster.activate_type(&name), Ok(()));
-    assert_eq!(cluster.activate_type(&name), Ok(()), "activation is idempotent");
+    assert_eq!(cluster.activate_type(NodeId(1), &name), Ok(()));
+    assert_eq!(
+        cluster.activate_type(NodeId(1), &name),
+        Ok(()),
+        "activation is idempotent"
+    );
     assert!(cluster.has_type(&name));
     assert_eq!(
         cluster.create_type(me, name.clone(), one.clone()),
@@ -235,7 +241,7 @@ fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
     assert_eq!(cluster.effective_props_of(&bucket(&name), &defaults()).n, 2);
     for default in [
         cluster.create_type(me, b"default".to_vec(), one.clone()),
-        cluster.activate_type(b"default"),
+        cluster.activate_type(NodeId(1), b"default"),
         cluster.set_type_props(me, b"default", one),
     ] {
         assert_eq!(default, Err(TypeError::Default));

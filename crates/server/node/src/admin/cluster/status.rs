@@ -120,7 +120,7 @@ impl ClusterReport {
         let joining = self
             .members
             .iter()
-            .filter(|member| member.status == MemberState::Joining);
+            .filter(|member| member.status == MemberState::Joining && member.seen != Liveness::Down);
         joining
             .map(|member| member.name.as_str())
             .filter(|name| !self.is_staged(name))

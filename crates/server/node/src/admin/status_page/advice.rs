@@ -3,6 +3,7 @@
 use cartwheel_riak::ErrorCode;
 use serde::Serialize;
 
+use super::supervisor::Supervisor;
 use crate::health::Check;
 
 #[derive(Clone, Debug, Serialize)]
@@ -25,11 +26,12 @@ impl Advice {
         Self::new(step, &format!("incidents.md#{}", alert.to_lowercase()))
     }
 
-    pub fn for_check(check: Check) -> Self {
+    pub fn for_check(check: Check, supervisor: Supervisor) -> Self {
+        let log = supervisor.log();
         let (alert, step) = match check {
             Check::NotServing => (
                 "CartwheelNodeNotServing",
-                "Send clients to other nodes, and read its log: `journalctl -u cartwheel -n 30`.",
+                &*format!("Send clients to other nodes, and read its log{log}."),
             ),
             Check::NoQuorum => (
                 "CartwheelNoQuorum",
@@ -49,7 +51,7 @@ impl Advice {
             Check::DiskNearlyFull => ("CartwheelDiskFills", MORE_SPACE),
             Check::ClockOff => (
                 "CartwheelClocksDisagree",
-                "Check its time service: `timedatectl`.",
+                "Check the time service of its machine, such as with `timedatectl`.",
             ),
             Check::CatchingUp => (
                 "CartwheelCatchesUp",
@@ -78,7 +80,7 @@ impl Advice {
     }
 
     /// Returns `None` if the cause of the refusal is in the request, and not in the cluster.
-    pub fn for_failure(code: ErrorCode) -> Option<Self> {
+    pub fn for_failure(code: ErrorCode, supervisor: Supervisor) -> Option<Self> {
         let step = match code {
             ErrorCode::Invalid
             | ErrorCode::Denied
@@ -95,9 +97,19 @@ impl Advice {
             ErrorCode::Starting | ErrorCode::NotServing | ErrorCode::Stopping => {
                 "Send clients only to nodes whose `/health/checks` passes."
             }
-            _ => "Read the client's error, and the node's log: `journalctl -u cartwheel -p warning`.",
+            _ => &format!("Read the client's error, and the node's log{}.", supervisor.log()),
         };
         Some(Self::incident(step, "CartwheelRequestsFail"))
+    }
+
+    pub fn after_recovery() -> Self {
+        let step = "All members answer now. If the count does not fall, clients ask for more replicas than there are.";
+        Self::incident(step, "CartwheelRequestsFail")
+    }
+
+    pub fn for_handshakes() -> Self {
+        let step = "Give the client a valid certificate, and the cluster's CA.";
+        Self::new(step, "security.md#renew-certificates")
     }
 
     pub fn for_bad_request(code: ErrorCode) -> Self {

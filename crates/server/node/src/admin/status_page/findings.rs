@@ -1,5 +1,4 @@
-//! What the status page tells an operator, derived from the members' summaries. This module has no side
-//! effects.
+//! What the status page tells an operator, derived from the members' summaries.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
@@ -10,12 +9,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::advice::Advice;
+use super::supervisor::Supervisor;
 use crate::admin::cluster::{ClusterReport, MemberReport, MemberState, RingPhase};
 use crate::admin::report::Report;
 use crate::admin::waits::{self, Wait};
 use crate::admin::{backups, notes};
 use crate::health::{Check, HealthReport};
-use crate::telemetry::recent_refusals::RefusalCounts;
+use crate::telemetry::recent_refusals::{RefusalCounts, TLS};
+use crate::tls::{CERTIFICATE_WARNING_DAYS, days_until};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -66,6 +67,7 @@ struct Summary {
     status: Report,
     /// `None` from a release that does not count them.
     refused: Option<RefusalCounts>,
+    last_refused_at_tls: Option<String>,
 }
 
 pub(super) struct Observations<'a> {
@@ -73,10 +75,15 @@ pub(super) struct Observations<'a> {
     nodes: &'a BTreeMap<String, Value>,
     /// The entries of `nodes` that this release can read.
     summaries: BTreeMap<&'a str, Summary>,
+    supervisor: Supervisor,
 }
 
 impl<'a> Observations<'a> {
-    pub fn new(cluster: &'a ClusterReport, nodes: &'a BTreeMap<String, Value>) -> Self {
+    pub fn new(
+        cluster: &'a ClusterReport,
+        nodes: &'a BTreeMap<String, Value>,
+        supervisor: Supervisor,
+    ) -> Self {
         let summaries = nodes
             .iter()
             .filter_map(|(name, summary)| Some((name.as_str(), Summary::deserialize(summary).ok()?)));
@@ -84,6 +91,7 @@ impl<'a> Observations<'a> {
             cluster,
             nodes,
             summaries: summaries.collect(),
+            supervisor,
         }
     }
 
@@ -93,6 +101,8 @@ impl<'a> Observations<'a> {
         findings.extend(self.ring_change());
         findings.extend(self.active().filter_map(|member| self.silence(member)));
         findings.extend(self.refusals());
+        findings.extend(self.failed_handshakes());
+        findings.extend(self.expiring_logins());
         for (name, summary) in &self.summaries {
             findings.extend(self.of_member(name, summary));
         }
@@ -164,8 +174,8 @@ impl<'a> Observations<'a> {
         }
 
         let step = format!(
-            "On its machine, run `systemctl status cartwheel` and `journalctl -u cartwheel -n 30`, and start it. \
-             With `cartwheel cluster`: {}.",
+            "{} With `cartwheel cluster`: {}.",
+            self.supervisor.how_to_start(name),
             waits::remedy_for_dead(self.cluster, name)
         );
         let advice = Advice::incident(step, "CartwheelMemberDown");
@@ -184,7 +194,9 @@ impl<'a> Observations<'a> {
                 let finding = findings.entry((level, &failed.name)).or_insert_with(|| Finding {
                     level,
                     lines: Vec::new(),
-                    advice: check.filter(|_| !is_routine).map(Advice::for_check),
+                    advice: check
+                        .filter(|_| !is_routine)
+                        .map(|check| Advice::for_check(check, self.supervisor)),
                     check: Some(failed.name.clone()),
                     members: Vec::new(),
                 });
@@ -246,7 +258,7 @@ impl<'a> Observations<'a> {
     fn refusals(&self) -> Vec<Finding> {
         let mut by_code: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (name, summary) in &self.summaries {
-            for (code, count) in summary.refused.iter().flatten() {
+            for (code, count) in summary.refused.iter().flatten().filter(|(code, _)| *code != TLS) {
                 by_code
                     .entry(code)
                     .or_default()
@@ -260,7 +272,13 @@ impl<'a> Observations<'a> {
                 counts.join(", ")
             );
             let code = name.parse().unwrap_or(ErrorCode::Failed);
-            match Advice::for_failure(code) {
+            match Advice::for_failure(code, self.supervisor) {
+                Some(_)
+                    if matches!(code, ErrorCode::QuorumUnmet | ErrorCode::Uncovered)
+                        && self.are_all_well() =>
+                {
+                    Finding::new(Level::Problem, line).with(Advice::after_recovery())
+                }
                 Some(advice) => Finding::new(Level::Problem, line).with(advice),
                 None => Finding::new(Level::Warning, line).with(Advice::for_bad_request(code)),
             }
@@ -268,7 +286,60 @@ impl<'a> Observations<'a> {
         by_code.into_iter().map(finding).collect()
     }
 
-    fn of_member(&self, name: &str, Summary { status, refused }: &Summary) -> Vec<Finding> {
+    fn are_all_well(&self) -> bool {
+        let is_well = |report: &Report| {
+            report.suspected.is_empty()
+                && report
+                    .health
+                    .iter()
+                    .flat_map(HealthReport::failed)
+                    .next()
+                    .is_none()
+        };
+        self.active()
+            .all(|member| self.report(&member.name).is_some_and(is_well))
+    }
+
+    fn failed_handshakes(&self) -> Option<Finding> {
+        let describe = |(name, summary): (&&str, &Summary)| {
+            let count = summary.refused.as_ref()?.get(TLS)?;
+            let last = summary.last_refused_at_tls.as_ref()?;
+            Some(format!(
+                "TLS handshakes that failed on {name} in the last minute: {count}; the last was with {last}"
+            ))
+        };
+        let mut lines = self.summaries.iter().filter_map(describe);
+        let mut finding = Finding::new(Level::Warning, lines.next()?);
+        finding.lines.extend(lines);
+        Some(finding.with(Advice::for_handshakes()))
+    }
+
+    fn expiring_logins(&self) -> impl Iterator<Item = Finding> {
+        // A renewed certificate may have reached only one node so far.
+        let mut latest: BTreeMap<&String, i64> = BTreeMap::new();
+        for (user, &expires) in self.reports().flat_map(|report| &report.user_certificates) {
+            latest
+                .entry(user)
+                .and_modify(|known| *known = expires.max(*known))
+                .or_insert(expires);
+        }
+
+        latest.into_iter().filter_map(|(user, expires)| {
+            let tense = match days_until(expires) {
+                ..0 => "has expired",
+                0..CERTIFICATE_WARNING_DAYS => "expires",
+                _ => return None,
+            };
+            let line = format!(
+                "the certificate of the user {user} {tense} at {}",
+                date(expires.max(0).unsigned_abs())
+            );
+            let advice = Advice::new("Give the user a new one.", "security.md#renew-certificates");
+            Some(Finding::new(Level::Warning, line).with(advice))
+        })
+    }
+
+    fn of_member(&self, name: &str, Summary { status, refused, .. }: &Summary) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut add = |level, line, advice| findings.push(Finding::new(level, line).with(advice).about(name));
 
@@ -276,7 +347,11 @@ impl<'a> Observations<'a> {
         let suspected: Vec<&str> = suspected.filter(|peer| self.report(peer).is_some()).collect();
         if !suspected.is_empty() {
             let line = format!("{name} suspects {}", suspected.join(", "));
-            add(Level::Warning, line, Advice::for_check(Check::LinkBroken));
+            add(
+                Level::Warning,
+                line,
+                Advice::for_check(Check::LinkBroken, self.supervisor),
+            );
         }
         if let Some(disk) = status.disk.filter(|disk| disk.damaged_files > 0) {
             let line = format!("{name} has found damaged files: {}", disk.damaged_files);

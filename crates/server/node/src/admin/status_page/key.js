@@ -26,7 +26,8 @@ export async function lookUp(mark) {
 
 /** @param {KeyReport} report */
 function showKey({ key, partition, homes_agree, verdict, replicas, versions }) {
-  const where = span("faint", ` ${key}, partition ${partition} (marked in the ring), at ${timeOfDay(Date.now())} UTC`);
+  const siblings = versions.filter((version) => version.is_current).length;
+  const where = span("faint", ` ${key}, ${siblings > 1 ? `${count(siblings)} siblings, ` : ""}partition ${partition} (marked in the ring), at ${timeOfDay(Date.now())} UTC`);
   show("verdict", element("strong", { class: homes_agree ? "green" : "red" }, verdict), where);
   const labels = (/** @type {string[]} */ dots) => ranges(versions.flatMap(({ dot }, index) => (dots.includes(dot) ? index + 1 : [])));
   const clock = (/** @type {string[]} */ dots) => element("code", {}, dots.join(" ") || "-");

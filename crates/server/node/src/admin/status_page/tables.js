@@ -13,7 +13,7 @@ const SLOW_ROWS_MAX = 12;
 /** @param {Overview} overview */
 export function showTables(overview) {
   const rows = presentMembers(overview).map((member) => memberRow(overview, member));
-  show("members", table(["node", "peer address", "status", `seen by ${overview.cluster.node}`, "zone", "#owns", "~health", "#keys", "#memory", "#clock ahead"], rows));
+  show("members", table(["node", "~health", "peer address", "status", `seen by ${overview.cluster.node}`, "zone", "#owns", "#keys", "#memory", "#clock ahead"], rows));
   showRequests(overview);
   showDisks(overview);
   showTransfers(overview);
@@ -26,17 +26,17 @@ export function showTables(overview) {
 function memberRow(overview, { name, peer, status, seen, zone, owns, owns_next }) {
   const summary = summaryOf(overview, name);
   const colour = { self: "green", alive: "green", suspected: "red", down: "red" }[seen] ?? "";
-  const row = [pageLink(overview, name, named(overview, name)), peer ?? "-", status, span(colour, seen), zone || "-", owns === owns_next ? `${owns}` : `${owns} → ${owns_next}`];
-  if (summary?.error) return [...row, span("red", "no answer")];
+  const row = [pageLink(overview, name, named(overview, name)), healthCell(overview, name), peer ?? "-", status, span(colour, seen), zone || "-", owns === owns_next ? `${owns}` : `${owns} → ${owns_next}`];
   const [keys, memory] = [summary?.status?.disk?.keys, summary?.status?.memory];
   const clock = summaryOf(overview, overview.cluster.node)?.status?.peers.find((peer) => peer.name === name)?.clock;
   const offset = clock ? `${count(Math.round(clock.offset_us / 1e3) || 0)} ± ${Math.ceil(clock.error_us / 1e3)} ms` : "-";
-  return [...row, healthCell(overview, name), typeof keys === "number" ? count(keys) : "-", memory ? size(memory.bytes) : "-", offset];
+  return [...row, typeof keys === "number" ? count(keys) : "-", memory ? size(memory.bytes) : "-", offset];
 }
 
 /** @param {Overview} overview @param {string} name */
 function healthCell(overview, name) {
-  const status = summaryOf(overview, name)?.status;
+  const { status, error } = summaryOf(overview, name) ?? {};
+  if (error) return span("red", "no answer");
   if (!status) return "-";
   const failed = failedChecks(status).map((check) => check.name);
   if (failed.length === 0) return status.health ? span("green", "ok") : "unknown";

@@ -6,10 +6,10 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Ring;
 
-use super::super::hash_password;
 use super::super::policy::Method;
 use super::super::report::{RoleReport, SecurityReport};
 use super::super::shared::policy_of;
+use super::super::{SecurityCopy, as_withdrawal, hash_password};
 use super::*;
 
 struct TestCluster(Cluster);
@@ -26,6 +26,13 @@ impl TestCluster {
             .set_metadata(NodeId(1), changes)
             .expect("the metadata fits");
         Ok(())
+    }
+
+    /// Returns whether the request is possible without a majority.
+    fn force(&mut self, request: &SecurityRequest) -> bool {
+        let changes = changes(&self.0.metadata, request).expect("a valid request");
+        let withdrawal = as_withdrawal(&self.0.metadata, request, changes);
+        withdrawal.is_some_and(|changes| self.0.force_metadata(NodeId(3), changes).is_ok())
     }
 
     fn policy(&self) -> Policy {
@@ -383,4 +390,136 @@ fn stored_grants_on_the_type_any_have_no_wider_effect_and_are_reported() {
         assert_eq!(shop.run(&SecurityRequest::Revoke(revoked)), Ok(()));
     }
     assert!(mistakes(&shop).is_empty());
+}
+
+fn with_password(name: &str, number: u8) -> Role {
+    let hash = format!(
+        "$pbkdf2-sha256$i={}$c2FsdA${}",
+        1_000 + u32::from(number),
+        "A".repeat(43)
+    );
+    Role {
+        password_hash: Some(hash),
+        ..named(name)
+    }
+}
+
+fn passwords_of_alice(cluster: &TestCluster) -> Vec<u32> {
+    let policy = cluster.policy();
+    policy.users["alice"]
+        .passwords()
+        .map(|hash| hash.iterations() - 1_000)
+        .collect()
+}
+
+#[test]
+fn without_a_majority_only_withdrawals_are_possible() {
+    use SecurityRequest as R;
+    for (request, is_possible) in [
+        (R::AlterUser(role("alice", &[])), true),
+        (R::AlterUser(role("alice", &["staff"])), false),
+        (R::AlterUser(with_password("alice", 1)), true),
+        (R::AddPassword(with_password("alice", 1)), false),
+        (R::DelGroup(named("shoppers")), true),
+        (R::Revoke(grant(&["riak_kv.delete"], &["maps"], &["alice"])), true),
+        (R::Grant(grant(&["riak_kv.delete"], &[], &["alice"])), false),
+        (R::AddUser(named("bob")), false),
+        (R::Disable {}, false),
+    ] {
+        let mut forced = shop();
+        let mut agreed = TestCluster(forced.0.clone());
+        assert_eq!(forced.force(&request), is_possible, "{request:?}");
+        agreed.run(&request).expect("a valid request");
+        assert!(!is_possible || forced.policy() == agreed.policy(), "{request:?}");
+    }
+}
+
+#[test]
+fn a_forced_withdrawal_and_a_change_of_another_field_both_hold() {
+    use SecurityRequest as R;
+    let mut majority = shop();
+    let mut alone = TestCluster(majority.0.clone());
+    for number in [1, 2] {
+        assert!(alone.force(&R::AlterUser(with_password("alice", number))));
+    }
+    majority
+        .run(&R::AlterUser(role("alice", &["staff"])))
+        .expect("valid");
+    majority.0.merge(&alone.0);
+    assert_eq!(passwords_of_alice(&majority), [2]);
+    assert_eq!(
+        majority.policy().users["alice"].groups,
+        ["staff".to_owned()].into()
+    );
+
+    let mut alone = TestCluster(majority.0.clone());
+    assert!(alone.force(&R::AlterUser(role("alice", &[]))));
+    majority
+        .run(&R::AlterUser(with_password("alice", 1)))
+        .expect("valid");
+    majority.0.merge(&alone.0);
+    assert_eq!(passwords_of_alice(&majority), [1]);
+    assert!(majority.policy().users["alice"].groups.is_empty());
+
+    majority
+        .run(&R::AlterUser(role("alice", &["staff"])))
+        .expect("valid");
+    assert_eq!(majority.policy().users["alice"].groups.len(), 1);
+}
+
+#[test]
+fn what_a_deletion_has_missed_gives_no_access_to_members_or_to_a_new_role_of_that_name() {
+    use SecurityRequest as R;
+    let may_index =
+        |cluster: &TestCluster, user| cluster.policy().allows(user, Permission::Index, &Scope::Any);
+    let mut majority = shop();
+    let mut alone = TestCluster(majority.0.clone());
+    assert!(alone.force(&R::DelGroup(named("staff"))));
+    majority.run(&R::AddUser(role("bob", &["staff"]))).expect("valid");
+    majority
+        .run(&R::Grant(grant(&["riak_kv.index"], &[], &["staff"])))
+        .expect("valid");
+    majority.0.merge(&alone.0);
+    assert!(!may_index(&majority, "bob"));
+
+    majority.run(&R::AddGroup(named("staff"))).expect("valid");
+    majority
+        .run(&R::AddUser(role("carol", &["staff"])))
+        .expect("valid");
+    assert!(!may_index(&majority, "carol"));
+    assert!(majority.policy().users["bob"].groups.is_empty());
+}
+
+#[test]
+fn a_copy_adds_only_what_the_cluster_has_never_had() {
+    use SecurityRequest as R;
+    let backup = shop();
+    let copy_to = |cluster: &mut TestCluster| {
+        let report = SecurityReport::of(&cluster.0.metadata, None, true);
+        let copy = SecurityCopy::of(&backup.0.metadata, &report).expect("the report is complete");
+        copy.requests
+            .iter()
+            .for_each(|request| cluster.run(request).expect("valid"));
+    };
+    let mut empty = TestCluster::new();
+    copy_to(&mut empty);
+    assert_eq!(empty.policy(), backup.policy());
+
+    for withdrawal in [
+        R::DelUser(named("alice")),
+        R::DelGroup(named("staff")),
+        R::AlterUser(role("alice", &[])),
+        R::AlterUser(with_password("alice", 1)),
+        R::Revoke(grant(&["riak_kv.put"], &["default", "carts"], &["staff"])),
+        R::DelSource {
+            users: vec!["all".into()],
+            cidr: "127.0.0.1/32".into(),
+        },
+    ] {
+        let mut cluster = TestCluster(backup.0.clone());
+        cluster.run(&withdrawal).expect("valid");
+        let before = cluster.policy();
+        copy_to(&mut cluster);
+        assert_eq!(cluster.policy(), before, "{withdrawal:?}");
+    }
 }

@@ -24,6 +24,15 @@ use crate::http::ROUTES;
 /// The required permissions, and their scope: `""` (no bucket), `TYPE` or `TYPE/BUCKET`.
 type RequiredAccess = (&'static [Permission], &'static str);
 
+/// The requests for which `Backup` is enough.
+const OF_BACKUPS: [&str; 5] = [
+    "GET /cartwheel/cluster",
+    "GET /cartwheel/status",
+    "POST /cartwheel/backups/record",
+    "backup-header",
+    "backup-page",
+];
+
 const ANY_USER: RequiredAccess = (&[], "");
 
 const CALLS: &[(&str, RequiredAccess)] = &[
@@ -396,6 +405,13 @@ impl TestClient {
         policy
     }
 
+    fn expected_outcome_of(&self, request: &str, required: RequiredAccess) -> Outcome {
+        match self.expected_outcome(required) {
+            Outcome::Denied if OF_BACKUPS.contains(&request) => self.expected_outcome((&[Backup], "")),
+            outcome => outcome,
+        }
+    }
+
     fn expected_outcome(&self, (permissions, place): RequiredAccess) -> Outcome {
         let holds = |granted: &str| {
             granted.is_empty() || granted == place || place.starts_with(&format!("{granted}/"))
@@ -464,7 +480,7 @@ async fn every_route_needs_the_right_permissions() {
             let grants = &client.grants;
             assert_eq!(
                 outcome,
-                client.expected_outcome(*required),
+                client.expected_outcome_of(line, *required),
                 "{line} of {user:?} with {grants:?}: {answer}"
             );
         }
@@ -496,7 +512,9 @@ async fn every_request_for_pages_of_data_needs_the_right_permissions() {
             let answer = node
                 .post(&format!("/cartwheel/data/{what}"), client.user, body)
                 .await;
-            let mut outcomes = required.iter().map(|required| client.expected_outcome(*required));
+            let mut outcomes = required
+                .iter()
+                .map(|required| client.expected_outcome_of(what, *required));
             let expected = outcomes
                 .find(|outcome| *outcome != Outcome::Served)
                 .unwrap_or(Outcome::Served);
@@ -556,6 +574,7 @@ async fn probes_need_no_credentials() {
 fn the_tests_cover_every_request() {
     let mut actions = BTreeSet::from([Action::Probe, Action::LogIn, Action::Monitor, Action::Administer]);
     actions.extend([Action::ReadBucket, Action::DeleteKeys, Action::DownloadBackup]);
+    actions.extend([Action::ShowCluster, Action::OrganizeBackup]);
     let mut kinds = BTreeSet::new();
     for (line, _) in CALLS {
         let (method, uri) = line.split_once(' ').expect("a method");

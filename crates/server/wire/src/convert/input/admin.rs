@@ -1,11 +1,13 @@
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::membership::{MetadataValue, Plan, Register};
+use cartwheel_core::membership::{MetadataDigest, MetadataValue, Plan, Register};
 use cartwheel_core::ring::{Phase, Ring, RingEpoch};
 use cartwheel_core::{AdminOp, AdminRequest};
 
 use crate::convert::cluster::{decode_staged, encode_entry, encode_staged, props};
-use crate::convert::{Result, choice, copy, encode_nodes, narrow, optional, out_of_range};
+use crate::convert::{
+    Result, choice, copy, encode_nodes, from_halves, narrow, optional, out_of_range, to_halves,
+};
 use crate::error::DecodeError;
 use crate::proto::admin_request::Op;
 use crate::proto::{self, WrittenProps};
@@ -35,12 +37,15 @@ impl From<&AdminRequest> for proto::AdminRequest {
             AdminOp::CreateType { name, props } => Op::CreateType(encode_type(name, props)),
             AdminOp::SetTypeProps { name, props } => Op::SetTypeProps(encode_type(name, props)),
             AdminOp::ActivateType { name } => Op::ActivateType(copy(name)),
-            AdminOp::SetMetadata { changes } => {
+            AdminOp::SetMetadata { changes, base } => {
+                let base = base.map(|digest| to_halves(digest.0));
                 let changes = changes
                     .iter()
                     .map(|(name, value)| encode_entry((name, &to_register(value.clone()))));
                 Op::SetMetadata(proto::MetadataChanges {
                     changes: changes.collect(),
+                    base_high: base.map(|(high, _)| high),
+                    base_low: base.map_or(0, |(_, low)| low),
                 })
             }
         };
@@ -96,8 +101,13 @@ impl TryFrom<proto::AdminRequest> for AdminRequest {
                 AdminOp::SetTypeProps { name, props }
             }
             Op::ActivateType(name) => AdminOp::ActivateType { name: name.into() },
-            Op::SetMetadata(proto::MetadataChanges { changes }) => AdminOp::SetMetadata {
+            Op::SetMetadata(proto::MetadataChanges {
+                changes,
+                base_high,
+                base_low,
+            }) => AdminOp::SetMetadata {
                 changes: changes.into_iter().map(decode_metadata_change).collect(),
+                base: base_high.map(|high| MetadataDigest(from_halves(high, base_low))),
             },
         };
 

@@ -366,6 +366,11 @@ pub mod admin_request {
 pub struct MetadataChanges {
     #[prost(message, repeated, tag = "1")]
     pub changes: ::prost::alloc::vec::Vec<MetadataEntry>,
+    /// The digest of the metadata from which the changes were derived. Absent if they need no majority.
+    #[prost(fixed64, optional, tag = "2")]
+    pub base_high: ::core::option::Option<u64>,
+    #[prost(fixed64, tag = "3")]
+    pub base_low: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Cancel {

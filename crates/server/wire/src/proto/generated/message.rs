@@ -234,6 +234,12 @@ pub struct ClusterState {
     pub cluster: ::prost::bytes::Bytes,
     #[prost(bool, tag = "2")]
     pub ready: bool,
+    /// The receiver is to save the merged state, and to reply with `is_receipt`. 0.2.0 ignores both.
+    #[prost(bool, tag = "3")]
+    pub wants_receipt: bool,
+    /// The sender has these users, properties and bucket types on its disk.
+    #[prost(bool, tag = "4")]
+    pub is_receipt: bool,
 }
 /// The first primary replica of deleted keys asks all members whether to reap them. If all agree, it tells
 /// them to drop the tombstones.
