@@ -327,7 +327,7 @@ fn renew(args: &Args) -> Result<String> {
 
     let mut changes = Changes::new(dir);
     let renewed =
-        Signer::open(dir, args.days)?.renew_all(&mut changes, &balancers::certified_names(&hosts))?;
+        Signer::open(dir, args.days)?.renew_all(&mut changes, &nodes, &balancers::certified_names(&hosts))?;
     let mut new_balancers = Vec::new();
     for balancer in balancers::at(dir, &hosts, &nodes) {
         if balancer.add_missing(&mut changes, &read(&dir.join(CA))?, &nodes)? {

@@ -148,6 +148,9 @@ fn start_and_withdraw() -> Cluster {
     }
     for user in ["revoked", "listed"] {
         cluster.run(&format!("cert client {user} --ca carts/ca"));
+        for file in ["pem", "key"].map(|end| format!("{user}.{end}")) {
+            fs::copy(cluster.path(&file), cluster.path(format!("carts/{file}"))).expect("copied");
+        }
     }
     for login in ["shop:leaked", "fired:gone", "demoted:kept", "revoked", "listed"] {
         cluster.try_run(3, login, "put carts alice milk").expect(login);
@@ -191,7 +194,9 @@ fn withdrawn_access_stays_withdrawn_through_each_procedure() {
             .run("import nights/monday --users")
             .contains("removed here: fired")
     );
-    cluster.run("import nights/monday --rollback --yes");
+    // The backup must be from before the window.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    cluster.run("import nights/monday --rollback --since 1s --until now");
     cluster.assert_withdrawn_after("an import and a rollback");
 
     cluster.stop(3);
@@ -209,6 +214,20 @@ fn withdrawn_access_stays_withdrawn_through_each_procedure() {
     );
     cluster.start(2);
     cluster.assert_withdrawn_after("the restore of one node");
+
+    fs::create_dir_all(cluster.path("spare/data")).expect("created");
+    for file in ["node.toml", "security.toml", "ca.pem", "node.pem", "node.key"] {
+        fs::copy(
+            cluster.path(format!("m2/{file}")),
+            cluster.path(format!("spare/{file}")),
+        )
+        .expect("copied");
+    }
+    let into_empty_folder = cluster.run("restore nights/monday --config spare/node.toml");
+    assert!(
+        into_empty_folder.contains("go back to those in the backup"),
+        "{into_empty_folder}"
+    );
 
     cluster.run_when_possible("backup create nights/tuesday");
     for source in ["data.before", "tuesday"] {
@@ -262,6 +281,7 @@ fn withdrawn_access_stays_withdrawn_through_each_procedure() {
             cluster.start(node);
         }
         cluster.assert_withdrawn_after(&format!("{change} and a restart"));
+        assert!(!cluster.path("carts/revoked.pem").exists() && !cluster.path("carts/listed.pem").exists());
     }
 }
 
@@ -271,13 +291,15 @@ fn a_lone_node_withdraws_access_by_force_and_gives_none() {
     let mut cluster = start_and_withdraw();
     cluster.run("admin security add-group staff");
     cluster.stop(1);
-    cluster
-        .try_run(
-            2,
-            "carts/admin/admin",
-            "admin security alter-user shop groups=staff",
-        )
-        .expect("a majority");
+    for change in [
+        "alter-user shop groups=staff",
+        "add-password shop password=second",
+    ] {
+        let line = format!("admin security {change}");
+        cluster
+            .try_run(2, "carts/admin/admin", &line)
+            .expect("a majority");
+    }
     (2..=3).for_each(|node| cluster.stop(node));
 
     cluster.start(1);
@@ -298,6 +320,8 @@ fn a_lone_node_withdraws_access_by_force_and_gives_none() {
     wait_until_ok("n3 has the new password", || {
         cluster.try_run(3, "shop:newest", "get carts alice").map(drop)
     });
-    assert!(cluster.try_run(3, "shop:fresh", "get carts alice").is_err());
+    for login in ["shop:fresh", "shop:second"] {
+        assert!(cluster.try_run(3, login, "get carts alice").is_err(), "{login}");
+    }
     assert!(cluster.run("admin security print-user shop").contains("staff"));
 }

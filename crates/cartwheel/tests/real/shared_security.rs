@@ -109,7 +109,7 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_a_lockout_can_be_undone() 
     run_security(n1, &["grant", "cartwheel.admin", "on", "any", "to", "oscar"]);
     let warned = run_security(n1, &["enable"]);
     assert!(
-        warned.contains("refuses plain HTTP")
+        warned.contains("refuse plain HTTP")
             && warned.contains("these users may administer the cluster: oscar"),
         "{warned}"
     );

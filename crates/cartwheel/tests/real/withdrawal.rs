@@ -305,10 +305,10 @@ fn a_revocation_list_is_enforced_when_expired_and_not_replaced_by_a_damaged_one(
     assert_eq!(n1.admin.get("/ping").expect("answered").status, 200);
 
     let good = fs::read(shop.authority.ca()).expect("a file");
-    let other = Authority::new(&shop.dir.path().join("other"));
-    fs::copy(shop.authority.ca(), other.ca()).expect("copied");
-    shop.append_to_ca(expired_list(&shop.dir.path().join("other"), &[]));
-    n1.node.wait_until_logged("has a revocation list that is damaged");
+    let mut damaged = pem::parse(expired_list(&ca, &[])).expect("PEM").into_contents();
+    *damaged.last_mut().expect("a signature") ^= 1;
+    shop.append_to_ca(pem::Pem::new("X509 CRL", damaged).to_string());
+    n1.node.wait_until_logged("is damaged, or its signature");
     assert_eq!(n1.ping(&bob, None), None);
     assert_eq!(n1.admin.get("/ping").expect("answered").status, 200);
 

@@ -15,7 +15,9 @@ impl Machines {
             return;
         }
 
-        if op.changes_settings() && !cx.has(Flaw::SettingsWithoutMajority) {
+        // Only changes without a majority can tie.
+        let skips_majority = cx.has(Flaw::SettingsWithoutMajority) || cx.has(Flaw::MetadataTiePrefersLocal);
+        if op.changes_settings() && !skips_majority {
             self.settings.start(cx, &mut self.gossip, call, op);
             return;
         }

@@ -3,14 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use cartwheel_cli::output::warn;
 use cartwheel_node::hosts_of;
 use x509_parser::pem::parse_x509_pem;
 
 use super::changes::{self, Changes};
 use super::nodes::{self, Node};
-use super::read;
+use super::{probe, read};
 use crate::common::backup_folder::subfolders;
-use crate::operate::cert::Authority;
+use crate::operate::cert::{Authority, Pair};
 
 pub const CA: &str = "ca/ca.pem";
 pub const CA_KEY: &str = "ca/ca.key";
@@ -58,14 +59,28 @@ impl Signer {
         Ok(())
     }
 
-    /// Replaces each certificate of [`find_all`], and returns their paths.
-    pub fn renew_all(&self, changes: &mut Changes, balancers: &[String]) -> Result<Vec<PathBuf>> {
+    /// Replaces each certificate of [`find_all`], and returns their paths. Those of users that the `running` nodes
+    /// refuse as revoked are removed instead.
+    pub fn renew_all(
+        &self,
+        changes: &mut Changes,
+        running: &[Node],
+        balancers: &[String],
+    ) -> Result<Vec<PathBuf>> {
         let dir = changes.dir().to_owned();
         let mut renewed = Vec::new();
         for certificate in find_all(&dir)? {
             let Subject { name, mut hosts } = Subject::read(&dir.join(&certificate))?;
             if certificate.starts_with(nodes::FOLDER) {
                 hosts = union(hosts, balancers);
+            } else if is_handed_out(&certificate) && self.is_revoked(&dir.join(&certificate), running)? {
+                warn(&format!(
+                    "{} is revoked, and was not renewed; `cartwheel cert client` gives {name} access again",
+                    dir.join(&certificate).display()
+                ));
+                changes.remove(certificate.with_extension("key"));
+                changes.remove(certificate);
+                continue;
             }
 
             let hosts = if hosts.is_empty() { None } else { Some(&hosts[..]) };
@@ -76,6 +91,20 @@ impl Signer {
         }
         Ok(renewed)
     }
+
+    fn is_revoked(&self, certificate: &Path, running: &[Node]) -> Result<bool> {
+        let login = Pair {
+            certificate: read(certificate)?,
+            key: read(&certificate.with_extension("key"))?,
+        };
+        probe::is_revoked(running, &self.ca, &login)
+    }
+}
+
+/// Returns whether the operator passes `certificate` on to its user, because no printed command installs it.
+pub fn is_handed_out(certificate: &Path) -> bool {
+    let own = [nodes::FOLDER, "admin", "backup", "prometheus"];
+    !own.iter().any(|folder| certificate.starts_with(folder))
 }
 
 /// Fails unless the folder's authority has issued the certificate of each node, which would otherwise reject new

@@ -125,7 +125,7 @@ impl Change<'_> {
         }
         self.check_is_installed(&outdated, "add")?;
 
-        Signer::new(authority, new.certificate, self.days).renew_all(&mut self.changes, &[])?;
+        Signer::new(authority, new.certificate, self.days).renew_all(&mut self.changes, &self.nodes, &[])?;
         self.changes.replace(CA_KEY, new.key);
         self.changes.remove(NEXT_KEY);
         Ok(self.ca.clone())

@@ -185,10 +185,9 @@ fn install_certificates(dir: &Path, nodes: &[Node], files: &[&str]) -> String {
 
 /// Names those of the `certificates` that no printed command installs.
 fn hand_out(dir: &Path, certificates: &[PathBuf]) -> String {
-    let own = [nodes::FOLDER, "admin", "backup", "prometheus"];
     let mut text = String::new();
     for path in certificates {
-        if !own.iter().any(|folder| path.starts_with(folder)) {
+        if super::certificates::is_handed_out(path) {
             text += &format!(
                 "Give {} and its key to their user.\n",
                 shell_path(&dir.join(path))

@@ -1,4 +1,4 @@
-//! Asks the running nodes what their CA files have.
+//! Asks the running nodes what their CA files have, and which certificates they refuse.
 
 use std::io::{self, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -46,24 +46,35 @@ pub fn find_outdated(nodes: &[Node], authorities: &str, login: &Pair) -> Result<
     Ok(remaining.iter().map(|node| node.host.to_string()).collect())
 }
 
-/// Asks all nodes at once, so that those that are down delay the command only once.
+/// Returns whether any node refuses `login` as revoked.
+pub fn is_revoked(nodes: &[Node], trusted: &str, login: &Pair) -> Result<bool> {
+    let alert = rustls::Error::AlertReceived(AlertDescription::CertificateRevoked);
+    let responses = get_from_all(nodes, "/health", &client_config(trusted, login)?);
+    let mut errors = responses.into_iter().filter_map(Result::err);
+    Ok(errors.any(|error| tls_error(&error) == Some(&alert)))
+}
+
 pub fn authorities(nodes: &[Node], trusted: &str, login: &Pair) -> Result<Vec<io::Result<Authorities>>> {
-    let config = client_config(trusted, login)?;
-    let ask = |node| {
-        let response = get(node, "/cartwheel/authorities", config.clone())?;
+    let parse = |response: io::Result<String>| {
+        let response = response?;
         match response.split_once("\r\n\r\n") {
             Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(serde_json::from_str(body)?),
             _ => Err(io::Error::other(response.lines().next().unwrap_or("no response"))),
         }
     };
+    let responses = get_from_all(nodes, "/cartwheel/authorities", &client_config(trusted, login)?);
+    Ok(responses.into_iter().map(parse).collect())
+}
 
-    Ok(thread::scope(|scope| {
-        let threads = Vec::from_iter(nodes.iter().map(|node| scope.spawn(|| ask(node))));
-        threads
+/// Asks all nodes at once, so that those that are down delay the command only once.
+fn get_from_all(nodes: &[Node], path: &str, config: &Arc<ClientConfig>) -> Vec<io::Result<String>> {
+    thread::scope(|scope| {
+        let ask = |node| scope.spawn(move || get(node, path, config.clone()));
+        Vec::from_iter(nodes.iter().map(ask))
             .into_iter()
             .map(|thread| thread.join().expect("a request does not panic"))
             .collect()
-    }))
+    })
 }
 
 fn client_config(authorities: &str, login: &Pair) -> Result<Arc<ClientConfig>> {
@@ -90,7 +101,8 @@ fn get(node: &Node, path: &str, config: Arc<ClientConfig>) -> io::Result<String>
         ClientConnection::new(config, name).map_err(io::Error::other)?,
         socket,
     );
-    write!(stream, "GET {path} HTTP/1.0\r\n\r\n")?;
+    // A second write could fail on a closed connection, and hide the alert.
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
     io::read_to_string(stream)
 }
 
@@ -102,12 +114,22 @@ fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     connected
 }
 
+fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+/// A node that rejects a certificate closes the connection, and its alert can get lost in that.
 fn is_about_authority(error: &io::Error) -> bool {
-    matches!(
-        error.get_ref().and_then(|inner| inner.downcast_ref()),
-        Some(
-            rustls::Error::AlertReceived(AlertDescription::UnknownCA)
-                | rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)
+    let is_closed = matches!(
+        error.kind(),
+        io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset
+    );
+    is_closed
+        || matches!(
+            tls_error(error),
+            Some(
+                rustls::Error::AlertReceived(AlertDescription::UnknownCA)
+                    | rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)
+            )
         )
-    )
 }

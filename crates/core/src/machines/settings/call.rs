@@ -106,11 +106,11 @@ impl Cluster {
             AdminOp::SetProps { bucket, props } => self.set_props(by, bucket, props)?,
             AdminOp::ResetProps { bucket } => self.reset_props(by, &bucket),
             AdminOp::CreateType { name, props } => {
-                self.create_type(by, name, props).map_err(PlanError::Type)?
+                self.create_type(by, name, props).map_err(PlanError::Type)?;
             }
             AdminOp::ActivateType { name } => self.activate_type(by, &name).map_err(PlanError::Type)?,
             AdminOp::SetTypeProps { name, props } => {
-                self.set_type_props(by, &name, props).map_err(PlanError::Type)?
+                self.set_type_props(by, &name, props).map_err(PlanError::Type)?;
             }
             AdminOp::SetMetadata { changes, base } => match base {
                 Some(_) => self.set_metadata(by, changes),

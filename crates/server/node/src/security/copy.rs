@@ -54,7 +54,7 @@ impl SecurityCopy {
                 Entry::Enabled => copy.was_enabled = value == b"true",
                 Entry::User(name) | Entry::Group(name) if is_taken(name) => copy.kept.push(name.clone()),
                 Entry::User(name) | Entry::Group(name) if is_deleted(name) => {
-                    copy.withdrawn.push(name.clone())
+                    copy.withdrawn.push(name.clone());
                 }
                 Entry::User(name) | Entry::Group(name) => {
                     let Ok(mut role) = serde_json::from_slice::<RoleValue>(&value) else {

@@ -58,14 +58,13 @@ pub(super) fn apply(metadata: &Metadata, entries: &mut BTreeMap<Entry, Vec<u8>>)
             }
             None
         };
-        let mut passwords = [role.password, role.new_password]
-            .into_iter()
-            .flatten()
-            .filter_map(current);
-        role.password = passwords.next();
-        role.new_password = passwords
-            .next()
-            .filter(|second| Some(second) != role.password.as_ref());
+        let first = role.password.clone().and_then(current);
+        // What replaces the first password also replaces a second one that was added meanwhile.
+        role.new_password = role
+            .new_password
+            .filter(|_| first == role.password)
+            .and_then(current);
+        role.password = first;
         role.groups
             .retain(|group| stored(of_membership(name, group)).is_none());
         *value = json!(role).to_string().into_bytes();

@@ -54,8 +54,9 @@ pub(super) struct RevocationList {
     pub signer: Signer,
     /// Tells the lists of an authority that divides its certificates among several.
     pub part: Vec<u8>,
-    /// The time of issue in seconds since the Unix epoch, and the list's number.
-    pub version: (i64, Option<BigUint>),
+    pub number: Option<BigUint>,
+    /// In seconds since the Unix epoch.
+    pub issued_at: i64,
     pub expires: Option<i64>,
     pub serials: BTreeSet<BigUint>,
 }
@@ -88,10 +89,20 @@ impl RevocationList {
             issuer: name(list.issuer()),
             signer: find_signer(list, signers)?,
             part,
-            version: (list.last_update().timestamp(), list.crl_number().cloned()),
+            number: list.crl_number().cloned(),
+            issued_at: list.last_update().timestamp(),
             expires: list.next_update().map(|time| time.timestamp()),
             serials,
         })
+    }
+
+    /// Returns whether this list takes the place of `other`. If their numbers and dates disagree on which is the
+    /// newer, neither does, so that a CA's wrong clock or reset counter hides no entry.
+    pub fn supersedes(&self, other: &Self) -> bool {
+        let has_lower_number = self.number.is_some() && self.number < other.number;
+        (&self.issuer, &self.signer, &self.part) == (&other.issuer, &other.signer, &other.part)
+            && self.issued_at >= other.issued_at
+            && !has_lower_number
     }
 
     pub fn revokes(&self, certificate: &X509Certificate<'_>) -> bool {

@@ -3,7 +3,6 @@
 //! An authority needs no list, and an expired list stays in force. Refusing all certificates in these cases
 //! would stop a whole cluster on a date that nobody has chosen.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use rustls::pki_types::pem::PemObject;
@@ -97,7 +96,11 @@ impl RevocationLists {
             };
             let is_current = |new: &RevocationList| {
                 let is_of_same_key = new.signer == old.signer || matches!(old.signer, Signer::Unknown(_));
-                new.issuer == old.issuer && is_of_same_key && new.version >= old.version
+                let is_older = match (&new.number, &old.number) {
+                    (Some(new), Some(old)) if new != old => new < old,
+                    _ => new.issued_at < old.issued_at,
+                };
+                new.issuer == old.issuer && is_of_same_key && !is_older
             };
             if is_needed && !self.lists.iter().any(is_current) {
                 let error = TlsFileError::List {
@@ -139,33 +142,33 @@ fn read_newest(
     ca: &FileContent,
     signers: &[X509Certificate<'_>],
 ) -> Result<Vec<RevocationList>, FileError<TlsFileError>> {
-    let mut all = Vec::new();
+    let mut newest: Vec<RevocationList> = Vec::new();
     for (der, position) in CertificateRevocationListDer::pem_slice_iter(pem(ca)).zip(1..) {
         let der = der.map_err(|error| ca.invalid(TlsFileError::NotPem(error)))?;
         let (_, list) =
             parse_x509_crl(&der).map_err(|_| ca.invalid(TlsFileError::UnreadableList { position }))?;
         let issuer = name(list.issuer());
-        all.push(
-            RevocationList::new(&list, signers)
-                .map_err(|defect| ca.invalid(TlsFileError::List { issuer, defect }))?,
-        );
+        let list = RevocationList::new(&list, signers)
+            .map_err(|defect| ca.invalid(TlsFileError::List { issuer, defect }))?;
+        newest.retain(|known| !list.supersedes(known));
+        if !newest.iter().any(|known| known.supersedes(&list)) {
+            newest.push(list);
+        }
     }
-    all.sort_by(|one, other| one.version.cmp(&other.version));
-
-    let series = |list: &RevocationList| (list.issuer.clone(), list.signer.clone(), list.part.clone());
-    let newest = BTreeMap::from_iter(all.into_iter().map(|list| (series(&list), list)));
+    // Nodes compare checksums of their lists.
+    newest.sort_by(|one, other| one.der.cmp(&other.der));
 
     // This is no error, because a list that is left behind must not keep its authority from being removed.
     for list in newest
-        .values()
+        .iter()
         .filter(|list| matches!(list.signer, Signer::Unknown(_)))
     {
         tracing::warn!(
             file = %ca.path.display(),
             issuer = list.issuer,
-            "a revocation list is from no authority in its file, and has no effect unless its issuer is an \
-             intermediate of one"
+            "a revocation list is from no authority in its file, so its signature was not checked; it applies \
+             if its issuer is an intermediate that clients send"
         );
     }
-    Ok(newest.into_values().collect())
+    Ok(newest)
 }

@@ -112,7 +112,6 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.verify(own, intermediates, None, now)?;
         if let Some(withdrawals) = &self.withdrawals
             && withdrawals
                 .check(&Proof::of(Some(std::slice::from_ref(own))))
@@ -120,6 +119,7 @@ impl ClientCertVerifier for Verifier {
         {
             return Err(CertificateError::Revoked.into());
         }
+        self.verify(own, intermediates, None, now)?;
         Ok(ClientCertVerified::assertion())
     }
 

@@ -158,7 +158,7 @@ impl Administrators {
                 self.finish_task(console, index);
             }
             Err(PlanError::Outdated | PlanError::Overwritten | PlanError::NotAMember) => {
-                self.retry(console, index)
+                self.retry(console, index);
             }
             Err(_) => self.on_failure(console, index),
         }
@@ -329,7 +329,7 @@ fn draw_property(stream: &mut Stream, scenario: &ScenarioFile) -> Props {
         10 => props.last_write_wins = flag,
         11 => props.hll_precision = Some(stream.between(4, 16) as u8),
         12 | 13 => {
-            props.others = UnknownProps::from_iter([(b"own".to_vec(), number.to_string().into_bytes())])
+            props.others = UnknownProps::from_iter([(b"own".to_vec(), number.to_string().into_bytes())]);
         }
         _ => props.ttl = Some(number),
     }

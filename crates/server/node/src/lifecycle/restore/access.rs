@@ -54,6 +54,8 @@ pub(super) fn keep_later_changes(
 
     let data = std::path::absolute(&file.data).unwrap_or_else(|_| file.data.clone());
     let mut old_directories = [folders(data.parent()), Store::quarantined(&data)].concat();
+    // The restore is building its own copy of the backup there.
+    old_directories.retain(|dir| dir.extension().is_none_or(|end| end != "partial"));
     old_directories.sort();
     old_directories.dedup();
     old_directories.retain(|dir| merge(dir).is_some());

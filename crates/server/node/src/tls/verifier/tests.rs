@@ -18,6 +18,12 @@ struct Files(TempDir);
 impl Files {
     fn new() -> Self {
         let files = Self(tempfile::tempdir().expect("a directory"));
+        files.issue_certificates();
+        files.issue_lists();
+        files
+    }
+
+    fn issue_certificates(&self) {
         for (file, name, issuer, serial, key, kind) in [
             ("root", "root", "", 1, EC, CA),
             ("next", "root", "", 1, EC, CA),
@@ -37,12 +43,14 @@ impl Files {
                 "" => String::new(),
                 _ => format!("-CA {issuer} -CAkey {issuer}.key"),
             };
-            assert!(files.openssl(&format!(
+            assert!(self.openssl(&format!(
                 "req -x509 -newkey {key} -nodes -keyout {file}.key -out {file} -subj /CN={name} -set_serial {serial} \
                  {signer} {kind}"
             )));
         }
+    }
 
+    fn issue_lists(&self) {
         let point = |settings| format!("issuingDistributionPoint=critical,@point\n[point]\n{settings}");
         for (file, issuer, revoked, options, extensions) in [
             ("root-0", "root", "", "", KEY_ID),
@@ -58,6 +66,14 @@ impl Files {
                 KEY_ID,
             ),
             ("root-v1", "root", "ann", "", ""),
+            (
+                "root-future",
+                "root",
+                "",
+                "-crl_lastupdate 20900101000000Z -crl_nextupdate 20900201000000Z",
+                "2.5.29.20=ASN1:INTEGER:8",
+            ),
+            ("root-9", "root", "ann", "", "2.5.29.20=ASN1:INTEGER:9"),
             ("root-middle", "root", "middle", "", KEY_ID),
             ("root-users", "root", "ann", "", &point("onlyuser=TRUE")),
             ("root-cas", "root", "", "", &point("onlyCA=TRUE")),
@@ -89,19 +105,18 @@ impl Files {
             } else {
                 format!("crl_extensions=more\n[more]\n{extensions}")
             };
-            files.write("index", b"");
+            self.write("index", b"");
             let config = format!(
                 "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=7\n\
                  certificate={issuer}\nprivate_key={issuer}.key\n{version_2}\n"
             );
-            files.write("config", config.as_bytes());
-            assert!(revoked.is_empty() || files.openssl(&format!("ca -config config -revoke {revoked}")));
+            self.write("config", config.as_bytes());
+            assert!(revoked.is_empty() || self.openssl(&format!("ca -config config -revoke {revoked}")));
             assert!(
-                files.openssl(&format!("ca -config config -gencrl -out {file} {options}")),
+                self.openssl(&format!("ca -config config -gencrl -out {file} {options}")),
                 "{file}"
             );
         }
-        files
     }
 
     fn write(&self, name: &str, bytes: &[u8]) {
@@ -152,6 +167,7 @@ fn the_verdicts_are_those_of_openssl() {
         ("root root-v1", "ann", false),
         ("root root-v1", "bob", true),
         ("root root-held", "ann", false),
+        ("root root-future root-9", "ann", false),
         ("root root-held root-0", "ann", true),
         ("root root-0 root-held", "ann", true),
         ("root root-users root-cas", "ann", false),
@@ -208,6 +224,8 @@ fn a_list_that_cannot_be_applied_or_that_goes_missing_is_refused_by_name() {
         ("root root-ann", "root root-held", false),
         ("root middle-ann", "root", false),
         ("root root-held", "root root-0", true),
+        ("root root-future root-9", "root root-9", true),
+        ("root root-future root-9", "root root-future", false),
         ("root root-ann next", "next", true),
         ("root middle-ann", "root middle middle-ann", true),
     ] {
