@@ -137,12 +137,14 @@ class ContextOfTheCopy(FirstSibling):
         self.added.add(v.id)
 
 
-class ConditionAsLock(cartwheel.App):
+class ReadAsLock(cartwheel.App):
     def __init__(self):
         self.owners = []
 
     def has_won(self, v):
-        v.client.put("seats", "1A", v.id, if_none_match=True)
+        if v.client.exists("seats", "1A"):
+            return False
+        v.client.put("seats", "1A", v.id)
         return True
 
     @cartwheel.visit
@@ -154,14 +156,13 @@ class ConditionAsLock(cartwheel.App):
         assert len(self.owners) <= 1, "a seat was sold twice"
 
 
-class ClaimAndVerify(ConditionAsLock):
-    """Of two claims, at least one sees the other on a majority of the primary replicas. Both may lose."""
-
+class ConditionAsLock(ReadAsLock):
     def has_won(self, v):
-        if v.client.get("seats", "1A").values:
+        try:
+            v.client.put("seats", "1A", v.id, if_none_match=True)
+        except cartwheel.ConditionFailed:
             return False
-        v.client.put("seats", "1A", v.id, pw="quorum")
-        return v.client.get("seats", "1A", pr="quorum").json_values == [v.id]
+        return True
 
 
 class TimeoutAsNotWritten(cartwheel.App):
@@ -208,7 +209,7 @@ MISTAKES = [
     (RetryUnderNewName, "That retry had a new request id", RetryUnderSameName),
     (NewestTimestampWins, "With correct clocks, the run passes", HighestRevisionWins),
     (FreshContext, "the context of a later read", ContextOfTheCopy),
-    (ConditionAsLock, "it is not a lock", ClaimAndVerify),
+    (ReadAsLock, "a seat was sold twice", ConditionAsLock),
     (TimeoutAsNotWritten, "But the write took effect", TimeoutAsUnknown),
     (ReadOwnWrite, "That read was stale", ReadFromHomes),
 ]

@@ -9,6 +9,7 @@ use crate::delete::Delete;
 use crate::error::Error;
 use crate::get::Get;
 use crate::put::Put;
+use crate::touch::Touch;
 
 /// A namespace for keys. Creating this handle sends no request. A bucket exists as soon as it contains a key.
 ///
@@ -119,5 +120,11 @@ impl Bucket {
     /// Creates a request that replaces the values of `key` with a tombstone. `await` the request to send it.
     pub fn delete(&self, key: impl Into<Bytes>) -> Delete {
         Delete::new(self.clone(), key.into())
+    }
+
+    /// Renews the expiry of `key`. This writes no value, so it never creates the key, and never outlives a delete.
+    /// Nor does it shorten a value's life.
+    pub fn touch(&self, key: impl Into<Bytes>) -> Touch {
+        Touch::new(self.clone(), key.into())
     }
 }

@@ -92,23 +92,30 @@ impl Delete {
     /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. [`Error::fate`]
     /// reports whether the key may have been deleted. Deleting a missing key is not an error.
     pub async fn send(mut self) -> Result<(), Error> {
-        if self.message.vclock.is_none() {
-            // The caller's read found no key, so there is nothing to delete.
-            if self.follows_read {
-                return Ok(());
-            }
-
-            self.bucket = self.bucket.within(self.timeout);
-            self.message.vclock = match self.read_context().await {
-                Ok(None) => return Ok(()),
-                Ok(context) => context,
-                // The node will not return the key, for example because the user may only delete. Send the
-                // delete without a context, so that the node reads the key itself.
-                Err(Error::Denied(_) | Error::Failed { .. }) => None,
-                Err(error) => return Err(error),
-            };
+        if self.message.vclock.is_some() {
+            return self.write().await;
+        }
+        // The caller's read found no key, so there is nothing to delete.
+        if self.follows_read {
+            return Ok(());
         }
 
+        self.bucket = self.bucket.within(self.timeout);
+        let result = match self.read_context().await {
+            Ok(None) => return Ok(()),
+            Ok(context) => self.clone().context(context.map(Context)).write().await,
+            // The node will not return the key, for example because the user may only delete.
+            Err(Error::Denied(_) | Error::Failed { .. }) => return self.write().await,
+            Err(error) => return Err(error),
+        };
+        match result {
+            // A counter has grown too much since the read. Without a context, the node reads it, and keeps its total.
+            Err(Error::Condition(_)) => self.write().await,
+            result => result,
+        }
+    }
+
+    async fn write(self) -> Result<(), Error> {
         let Self {
             bucket,
             mut message,

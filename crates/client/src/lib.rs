@@ -89,6 +89,7 @@ pub mod simulation;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod tls;
+mod touch;
 mod update;
 
 pub use bucket::{Bucket, BucketType};
@@ -110,3 +111,4 @@ pub use query::{Continuation, IndexEntry, Page, Query};
 pub use quorum::Quorum;
 pub use request_id::RequestId;
 pub use tls::Tls;
+pub use touch::Touch;

@@ -59,6 +59,11 @@ impl Object {
         self.values().next().is_some()
     }
 
+    /// Returns whether a delete that had not seen the values is their sibling. The application decides which wins.
+    pub fn has_concurrent_delete(&self) -> bool {
+        self.is_found() && self.values().count() < self.siblings.len()
+    }
+
     /// Returns the siblings without the tombstones.
     pub fn values(&self) -> impl Iterator<Item = &Content> {
         self.siblings.iter().filter(|content| !content.is_deleted())

@@ -94,8 +94,8 @@ impl Put {
         self
     }
 
-    /// Writes only if the key has no value. The check is not atomic: if two clients write at the same time,
-    /// both may succeed and create siblings.
+    /// Writes only if the key has no value. Of several clients that race, at most one succeeds. That needs a majority
+    /// of the primary replicas, unless [`pw`](Self::pw) or [`w`](Self::w) asks for less.
     pub fn if_none_match(mut self) -> Self {
         self.message.if_none_match = Some(true);
         self
@@ -103,7 +103,7 @@ impl Put {
 
     /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers. If
     /// that read found no value, the key must still have none. As with
-    /// [`if_none_match`](Self::if_none_match), the check is not atomic.
+    /// [`if_none_match`](Self::if_none_match), at most one of several racing writes succeeds.
     pub fn if_not_modified(mut self) -> Self {
         self.message.if_not_modified = Some(true);
         self

@@ -65,10 +65,24 @@ impl Bucket {
         F: FnMut(&[Content]) -> C,
         C: Into<Content>,
     {
+        self.update_object(key, |object| change(&values(object))).await
+    }
+
+    /// Like [`update`](Self::update), but `change` gets the whole object, and so sees
+    /// [a delete](Object::has_concurrent_delete) that was concurrent with the values.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`update`](Self::update).
+    pub async fn update_object<F, C>(&self, key: impl Into<Bytes>, change: F) -> Result<PutResponse, Error>
+    where
+        F: FnOnce(&Object) -> C,
+        C: Into<Content>,
+    {
         let key = key.into();
         let bucket = self.within(None);
         let object = bucket.get(key.clone()).for_update().await?;
-        let content = change(&values(&object)).into();
+        let content = change(&object).into();
 
         bucket
             .put_replacing(key, content, &object)?
@@ -78,8 +92,7 @@ impl Bucket {
     }
 
     /// Updates `key` like [`update`](Self::update), but starts again if another client has changed the key
-    /// since it was read. The node checks this with another read just before the write. This makes siblings
-    /// rare, but cannot prevent them.
+    /// since it was read. Of several such updates that race, one succeeds, and the others see its result.
     ///
     /// # Errors
     ///

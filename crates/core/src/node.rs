@@ -9,6 +9,7 @@ mod admin;
 mod admission;
 mod clients;
 mod clock_wait;
+mod conditions;
 mod copy_round;
 mod follow_up;
 mod forwards;
@@ -39,6 +40,7 @@ use crate::io::read_policy::ReplicaLoad;
 use crate::machines::anti_entropy::Exchanges;
 use crate::machines::coordinator::copy_checks::CopyChecks;
 use crate::machines::coordinator::history_checks::HistoryChecks;
+use crate::machines::coordinator::retry_checks::RetryChecks;
 use crate::machines::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts};
 use crate::machines::expire::Sweeper;
 use crate::machines::failure_detector::FailureDetector;
@@ -70,6 +72,7 @@ struct Machines {
     puts: Puts,
     copy_checks: CopyChecks,
     history_checks: HistoryChecks,
+    retry_checks: RetryChecks,
     forwards: ForwardedPuts,
     /// The puts that peers have asked this node to coordinate, until they confirm or withdraw them.
     offers: Offers,
@@ -127,6 +130,7 @@ impl Node {
             puts: Puts::default(),
             copy_checks: CopyChecks::default(),
             history_checks: HistoryChecks::default(),
+            retry_checks: RetryChecks::default(),
             forwards: ForwardedPuts::default(),
             offers: Offers::default(),
             listings: Listings::default(),

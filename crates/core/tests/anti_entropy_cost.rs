@@ -45,6 +45,8 @@ fn next_record(before: Option<&Record>) -> Record {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         }),
         earlier_dot: None,
         new_actor: Actor {

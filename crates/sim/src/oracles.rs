@@ -77,6 +77,7 @@ use self::requests::recovery::RecoveryOracle;
 use self::requests::regular_reads::RegularOracle;
 use self::requests::saved_state::SavedStateOracle;
 use self::requests::timeouts::TimeoutOracle;
+use self::requests::winners::WinnerOracle;
 use self::versions::applied_writes::AppliedWrites;
 use self::versions::change_log::ChangeLog;
 use self::versions::contexts::ContextOracle;
@@ -143,6 +144,7 @@ pub(crate) struct Oracle {
     overlap: OverlapOracle,
     pub progress: ProgressOracle,
     quorums: QuorumOracle,
+    winners: WinnerOracle,
     recovery: RecoveryOracle,
     regular_reads: RegularOracle,
     saved_state: SavedStateOracle,

@@ -27,7 +27,7 @@ from ._escapes import real_nodes
 from ._fuzz import Failure, Summary, fuzz
 from ._lab import Interrupted, Report, run, sweep
 from ._listings import Names
-from ._objects import Content, Link, Object
+from ._objects import Content, Link, Object, Values
 from ._options import ReadOptions, UpdateOptions, WriteOptions
 
 __all__ = [
@@ -66,6 +66,7 @@ __all__ = [
     "UnexpectedResponse",
     "Unreachable",
     "UpdateOptions",
+    "Values",
     "Visit",
     "WriteOptions",
     "fuzz",

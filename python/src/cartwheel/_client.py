@@ -13,7 +13,7 @@ from ._calls import Caller, Style
 from ._data_types import AsyncCounter, AsyncHll, AsyncMap, AsyncSet, Counter, Hll, Map, Set
 from ._listings import Names, names_of
 from ._nodes import Nodes
-from ._objects import Term
+from ._objects import Term, Values
 from ._options import Seconds, seconds_of
 from ._real_nodes import RealNodes
 from ._requests import Name, index_path, new_request_id
@@ -104,6 +104,7 @@ class Client(_BaseClient):
     exists = blocking(operations.exists)
     put = blocking(operations.put)
     delete = blocking(operations.delete)
+    touch = blocking(operations.touch)
     get_many = blocking(many.get_many)
     put_many = blocking(many.put_many)
     delete_many = blocking(many.delete_many)
@@ -185,11 +186,12 @@ class AsyncClient(_BaseClient):
     exists = operations.exists
     put = operations.put
     delete = operations.delete
+    touch = operations.touch
     get_many = many.get_many
     put_many = many.put_many
     delete_many = many.delete_many
-    update = cast(operations.AsyncUpdate[list[bytes]], operations.update)
-    update_json = cast(operations.AsyncUpdate[list[Any]], operations.update_json)
+    update = cast(operations.AsyncUpdate[Values[bytes]], operations.update)
+    update_json = cast(operations.AsyncUpdate[Values[Any]], operations.update_json)
     keys = operations.keys
     buckets = operations.buckets
     props = operations.props

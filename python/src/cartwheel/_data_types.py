@@ -170,9 +170,9 @@ class AsyncCounter(_DataType):
     async def increment_and_fetch(
         self, /, by: int = 1, *, request_id: str | None = None, **options: Unpack[WriteOptions]
     ) -> int:
-        """Increments the counter, and returns a value that includes this increment.
+        """Increments the counter, and returns its value with this increment and the earlier ones.
 
-        The value may lack concurrent increments, so two callers can get the same one. It is no unique number.
+        On a healthy cluster, each caller gets another value. During a failure, two can get the same one.
         """
         call = self._caller.begin(options.get("timeout"))
         content_type, returns, change = "application/json", "returnbody=true", json.dumps({"increment": by})

@@ -4,7 +4,7 @@ import gzip
 import json
 import re
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple, TypeVar
@@ -147,6 +147,15 @@ class Object:
         if len(self.contents) > 1:
             raise Siblings(f"{len(self.contents)} siblings were found; merge them, and write with their context")
         return self.contents[0] if self.contents else None
+
+
+class Values(list[V]):
+    """The values that an update passes to its function."""
+
+    def __init__(self, values: Iterable[V] = (), has_concurrent_delete: bool = False) -> None:
+        super().__init__(values)
+        self.has_concurrent_delete = has_concurrent_delete
+        """Whether a delete that had not seen these values is their sibling."""
 
 
 def encoded(text: str, content_type: str) -> bytes:

@@ -11,7 +11,7 @@ from ._inherit import format_of, inherit
 from ._listings import Names, names_of
 from ._messages import PING, Request
 from ._nodes import remember
-from ._objects import EPOCH, Content, Object, Term, encoded, header_value, headers_of, object_of
+from ._objects import EPOCH, Content, Object, Term, Values, encoded, header_value, headers_of, object_of
 from ._options import ReadOptions, Seconds, UpdateOptions, WriteOptions, showing_options
 from ._requests import (
     ESCAPED_NAMES,
@@ -27,7 +27,7 @@ from ._requests import (
     query_of,
     split_options,
 )
-from ._responses import created_key, deleted, json_with, pong, written
+from ._responses import created_key, deleted, json_with, pong, touched, written
 
 EXPIRES_MIN_US = 10**15
 """A node takes a time before this one, in 2001, for a mistake in the unit."""
@@ -160,12 +160,35 @@ async def delete(
     context: str | None = None,
     *,
     bucket_type: Name | None = None,
+    if_not_modified: bool = False,
     request_id: str | None = None,
     **options: Unpack[UpdateOptions],
 ) -> None:
-    """Deletes the values of the read that returned `context`. Without a context, reads the key first."""
+    """Deletes the values of the read that returned `context`. Without a context, reads the key first.
+
+    With `if_not_modified`, raises `ConditionFailed` unless the key still has exactly those values.
+    """
     call, path = self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key)
-    await delete_path(call, path, context, request_id, options)
+    if not if_not_modified:
+        return await delete_path(call, path, context, request_id, options)
+    if not context:
+        raise ValueError("if_not_modified needs the context of a read that has found the key")
+    vclock = header_value(context)
+    headers = {"X-Riak-Vclock": vclock, "X-Riak-If-Not-Modified": vclock}
+    request = Request("DELETE", path + query_of(split_options(options)[1]), headers)
+    await call.send(request, name_object_write(call, request, request_id), written)
+
+
+@showing_options
+async def touch(
+    self: AnyClient, /, bucket: Name, key: Name, *, bucket_type: Name | None = None, **options: Unpack[WriteOptions]
+) -> bool:
+    """Lets a key live for at least `ttl` from now on, and returns whether it has a value.
+
+    This writes no value, so it never creates the key, and never outlives a delete.
+    """
+    request = Request("POST", f"{key_path(bucket_type, bucket, key)}/touch{query_of(options, WRITE_OPTIONS)}", {})
+    return await self._caller.begin(options.get("timeout")).send(request, "write", touched)
 
 
 async def delete_path(call: Call, path: str, context: str | None, request_id: str | None, options: Options) -> None:
@@ -173,15 +196,28 @@ async def delete_path(call: Call, path: str, context: str | None, request_id: st
     if context is None and request_id:
         # A retry must not read again, or it would delete what was written since.
         context = call.open_deletes.get((request_id.lower(), path))
-    if context is None:
+    if context is not None:
+        return await _delete_versions(call, path, context, request_id, for_write)
+
+    try:
+        found = await _read_for_delete(call, path, for_read)
+    except Denied:
+        pass
+    else:
         try:
-            found = await _read_for_delete(call, path, for_read)
-        except Denied:
-            # Let the node read the key. A retry would read it again, and could delete a later write.
-            request = Request("DELETE", path + query_of(options), {})
-            name_write(call, request, request_id)
-            return await call.send(request, "write once", deleted)
-        context = found.context if found.contents else ""
+            return await _delete_versions(call, path, found.context if found.contents else "", request_id, for_write)
+        except ConditionFailed as error:
+            # A counter has grown too much since the read.
+            if error.may_be_done:
+                raise
+
+    # Let the node read the key. A retry would read it again, and could delete a later write.
+    request = Request("DELETE", path + query_of(options), {})
+    name_write(call, request, request_id)
+    await call.send(request, "write once", deleted)
+
+
+async def _delete_versions(call: Call, path: str, context: str, request_id: str | None, for_write: Options) -> None:
     if context:
         request = Request("DELETE", path + query_of(for_write), {"X-Riak-Vclock": header_value(context)})
         kind = name_object_write(call, request, request_id)
@@ -204,7 +240,7 @@ async def update(
     /,
     bucket: Name,
     key: Name,
-    merge: Callable[[list[bytes]], T],
+    merge: Callable[[Values[bytes]], T],
     *,
     bucket_type: Name | None = None,
     keep_metadata: bool = True,
@@ -212,8 +248,9 @@ async def update(
 ) -> T:
     """Passes all values of a key to `merge`, replaces them with its result, and returns that result.
 
-    Concurrent updates become siblings, so `merge` must use all the values that it gets. If a write may have been
-    applied, the update is not restarted, because `merge` could then be applied to its own result.
+    Concurrent updates become siblings, so `merge` must use all the values that it gets. Their list also says
+    whether the key `has_concurrent_delete`, which the result would undo. If a write may have been applied,
+    the update is not restarted, because `merge` could then be applied to its own result.
 
     The result inherits what it does not set as a `Content`: the siblings' index entries and metadata under other names,
     their links, content type and encoding, and their latest expiry. A `ttl` replaces the expiry, and with
@@ -232,7 +269,7 @@ async def update_json(
     /,
     bucket: Name,
     key: Name,
-    merge: Callable[[list[Any]], T],
+    merge: Callable[[Values[Any]], T],
     *,
     bucket_type: Name | None = None,
     keep_metadata: bool = True,
@@ -330,7 +367,7 @@ async def _is_still_deleted(call: Call, path: str, context: str) -> bool:
 async def _update(
     caller: Caller,
     path: str,
-    merge: Callable[[list[Any]], Any],
+    merge: Callable[[Values[Any]], Any],
     options: Options,
     *,
     is_json: bool,
@@ -339,7 +376,7 @@ async def _update(
     call = caller.begin(options.get("timeout"))
     for_read, for_write = split_options(options)
     found = await read(call, path, {"fill": "with_siblings", **for_read})
-    value = merge(found.json_values if is_json else found.values)
+    value = merge(Values(found.json_values if is_json else found.values, found.has_concurrent_delete))
     if hasattr(type(value), "__await__"):
         value = await value
     if value is None:

@@ -111,6 +111,11 @@ def deleted(response: Response) -> None:
     expect(response.status in (204, 404))
 
 
+def touched(response: Response) -> bool:
+    expect(response.status in (204, 404))
+    return response.status == 204
+
+
 def created_key(response: Response) -> str:
     bucket, _, key = response.headers["location"].rpartition("/keys/")
     expect(response.status == 201 and "/buckets/" in bucket and key)

@@ -23,7 +23,7 @@ pub fn is_write(request: &Request) -> bool {
         Request::Http(request) => !request.method().is_safe(),
         Request::Frame(frame) => matches!(
             frame[size_of::<u32>()],
-            code::PUT_REQ | code::DEL_REQ | code::COUNTER_UPDATE_REQ | code::DT_UPDATE_REQ
+            code::PUT_REQ | code::DEL_REQ | code::TOUCH_REQ | code::COUNTER_UPDATE_REQ | code::DT_UPDATE_REQ
         ),
         Request::Connect | Request::Malformed(_) => false,
     }

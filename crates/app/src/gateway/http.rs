@@ -72,6 +72,7 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
         Call::Resources(resources) => resources.render(),
         Call::Get(get) => serve::get(node, id, &get).await,
         Call::Put(put) => either(serve::put(node, id, &put, body).await),
+        Call::Touch(touch) => serve::touch(node, id, &touch).await,
         Call::Delete(delete) => either(serve::delete(node, id, &delete).await),
         Call::DataType(call) => either(serve::data_type(node, id, &call, async { Ok(Box::new(body)) }).await),
         Call::Props(call) => serve::props(node, &call, async { call.props(&body) }).await?,

@@ -111,6 +111,7 @@ impl Access {
         let key = &self.key;
         match &self.op {
             ClientOp::Get(_) => format!("reads {key}"),
+            ClientOp::Touch(_) => format!("renews {key}"),
             ClientOp::Merge { .. } => format!("imports {key}"),
             ClientOp::Put {
                 value: Value::Tombstone,
@@ -140,6 +141,7 @@ impl Access {
             ClientOp::Update { op, .. } => {
                 format!("{who} changed {key} by {} {at}", operation_in_words(op, None))
             }
+            ClientOp::Touch(_) => format!("{who} renewed {key} {at}"),
             ClientOp::Merge { .. } => format!("{who} imported {key} {at}"),
         }
     }

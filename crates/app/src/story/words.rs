@@ -29,6 +29,7 @@ pub(super) fn options_in_words(op: &ClientOp) -> String {
         }
         ClientOp::Put { options, .. }
         | ClientOp::Update { options, .. }
+        | ClientOp::Touch(options)
         | ClientOp::Merge { options, .. } => {
             words.extend(quorum_in_words("w", Some(options.w)));
             words.extend(quorum_in_words("pw", options.pw));

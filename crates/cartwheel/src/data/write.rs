@@ -320,7 +320,10 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
     let target = &target.find_for_write(client).await?;
 
     let is_deleted = match vclock {
-        Some(vclock) => send_delete(client, target, w.as_deref(), Some(vclock)).await?,
+        Some(vclock) => outcome_of_delete(
+            client,
+            &send_delete(client, target, w.as_deref(), Some(vclock)).await?,
+        )?,
         None => delete_all_versions(client, target, w.as_deref()).await?,
     };
 
@@ -346,29 +349,37 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
 /// Deletes the versions that a read finds. Returns `false` if there is no value among them.
 pub async fn delete_all_versions(client: &Client, target: &Target, w: Option<&str>) -> Result<bool> {
     let found = target.read_for_delete(client).await;
-    match found.map_err(|why| anyhow!("{why}; nothing was deleted"))? {
-        Some(found) if found.versions.is_empty() => Ok(false),
-        Some(found) => send_delete(client, target, w, found.vclock.as_deref()).await,
-        None => send_delete(client, target, w, None).await,
+    let vclock = match found.map_err(|why| anyhow!("{why}; nothing was deleted"))? {
+        Some(found) if found.versions.is_empty() => return Ok(false),
+        found => found.and_then(|found| found.vclock),
+    };
+
+    let mut response = send_delete(client, target, w, vclock.as_deref()).await?;
+    if response.status() == http::StatusCode::CONFLICT {
+        // A counter has grown too much since the read. Without a vclock, the node reads it, and keeps its total.
+        response = send_delete(client, target, w, None).await?;
     }
+    outcome_of_delete(client, &response)
 }
 
-/// Returns `false` if the node read the key itself and found no value.
 async fn send_delete(
     client: &Client,
     target: &Target,
     w: Option<&str>,
     vclock: Option<&str>,
-) -> Result<bool> {
+) -> Result<http::Response<Bytes>> {
     let headers = Vec::from_iter(vclock.map(|vclock| ("x-riak-vclock", vclock)));
     let path = target.path("keys") + &query("w", w);
-    let response = client
+    client
         .send_with(Method::DELETE, &path, &headers, Bytes::new())
         .await
-        .map_err(unanswered)?;
+        .map_err(unanswered)
+}
 
-    if !response.status().is_success() && !is_not_found(&response) {
-        return Err(failure(client, &response));
+/// Returns `false` if the node read the key itself and found no value.
+fn outcome_of_delete(client: &Client, response: &http::Response<Bytes>) -> Result<bool> {
+    if !response.status().is_success() && !is_not_found(response) {
+        return Err(failure(client, response));
     }
     Ok(response.status().is_success())
 }

@@ -374,6 +374,11 @@ impl Cx<'_> {
         self.env.cluster.ring.is_home(self.me(), key.token(), self.n())
     }
 
+    /// Returns whether this node is a home of `key`, and has everything that it has ever acknowledged of it.
+    pub fn is_complete_home(&self, key: &Key) -> bool {
+        self.is_home(key) && self.copy_status(key) != CopyStatus::Recovering
+    }
+
     pub fn copy_status(&self, key: &Key) -> CopyStatus {
         let partition = self.env.cluster.ring.partition(key.token());
         if self.env.recovering.contains(&partition) {
@@ -442,8 +447,7 @@ impl Cx<'_> {
         self.out.push(Output::Send { to, message });
     }
 
-    /// Asks `to` to store `siblings` durably, with a hint for `hint_home` if there is one. `put_at` is the timestamp of
-    /// the version that a put waits for.
+    /// Asks `to` to store `siblings` durably, with a hint for `hint_home` if there is one.
     pub fn send_write(
         &mut self,
         to: NodeId,
@@ -451,7 +455,6 @@ impl Cx<'_> {
         key: Key,
         siblings: Siblings,
         hint_home: Option<NodeId>,
-        put_at: Option<WallTime>,
     ) {
         let write = ReplicaMessage::Write {
             op,
@@ -459,7 +462,8 @@ impl Cx<'_> {
             siblings,
             hint_home,
             fence: self.env.cluster.fence,
-            put_at,
+            put_at: None,
+            is_conditional: false,
         };
         self.send(to, Message::Replica(write));
     }
@@ -468,7 +472,7 @@ impl Cx<'_> {
         if self.has(Flaw::RepairTreatsMissingAsStale) {
             self.send(to, planted_bugs::unfenced_write(op, key, siblings));
         } else {
-            self.send_write(to, op, key, siblings, None, None);
+            self.send_write(to, op, key, siblings, None);
         }
     }
 

@@ -41,6 +41,7 @@ pub(crate) enum Timer {
     ReapDue,
     Exchange(OpId),
     HistoryCheck(OpId),
+    RetryCheck(OpId),
     Settings,
 }
 

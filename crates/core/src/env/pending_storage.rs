@@ -16,7 +16,7 @@ use crate::model::merkle_tree::{Leaf, TreeHash, TreeNode};
 use crate::model::record::{LastHintAction, Update};
 use crate::model::ring::{Partition, RingVersion};
 use crate::model::time::Instant;
-use crate::model::version::{Digest, VersionVector};
+use crate::model::version::{Digest, Siblings, VersionVector};
 
 /// The operation that is waiting for a storage request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,8 +45,12 @@ pub(crate) enum Waiter {
         op: OpId,
         dots: Option<VersionVector>,
     },
-    /// A peer writes to this node's copy.
-    Write { from: NodeId, op: OpId },
+    /// A peer writes to this node's copy. `conditional` is the state that it has sent for a conditional write.
+    Write {
+        from: NodeId,
+        op: OpId,
+        conditional: Option<Siblings>,
+    },
     /// Hint delivery reads a page of keys that have a hint for `home`.
     HintScan { home: NodeId },
     /// Hint delivery deletes one hint.

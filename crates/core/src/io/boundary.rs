@@ -14,6 +14,7 @@ use crate::model::datatype::{Op, RemovedCounts};
 use crate::model::id::{CallId, NodeId, RequestId};
 use crate::model::key::Key;
 use crate::model::membership::{Change, MetadataChanges, MetadataDigest, Plan, PlanError};
+pub use crate::model::record::{Condition, UnmetCondition};
 use crate::model::time::WallTime;
 use crate::model::version::{Context, Dot, Expiry, Policy, Siblings, Value, Version};
 
@@ -59,6 +60,9 @@ pub enum ClientOp {
         /// The quorums and other options.
         options: WriteOptions,
     },
+    /// Lets the values of a key live for at least the time to live, counted from now. It creates no version, and
+    /// fails with [`UnmetCondition::NotFound`] if the key has no value. The answer has no dot.
+    Touch(WriteOptions),
     /// Merges a full state into the key, for imports. The versions keep their dots, so retries are
     /// idempotent. The answer has no dot.
     Merge {
@@ -240,17 +244,20 @@ pub struct WriteOptions {
     pub sloppy: bool,
     /// The number of homes of the key, or `None` for the bucket's setting, which is also the maximum.
     pub n: Option<u8>,
-    /// A precondition for the write. **The check is not atomic**: the coordinator runs a get with the default
-    /// R, then the put. If two clients send such puts concurrently, both gets can precede both puts, and both
-    /// writes succeed.
+    /// A precondition for the write. Of two racing writes, at most one succeeds. That needs a majority of the
+    /// homes, unless `pw` or `w` asks for less.
     pub condition: Option<Condition>,
     /// The time to live in seconds (0 for no expiry), or `None` for the bucket's setting. Ignored by deletes.
+    /// Without one, an update of an existing data type keeps its expiry.
     pub ttl: Option<u32>,
     /// The time at which the value of a [`ClientOp::Put`] expires. Overrides the time to live.
     pub expires_at: Option<Expiry>,
     /// For a delete, the totals of the counters that its context covers. [`Answer::delete`] sets them. Without them, the delete of a counter
     /// or map is refused if the coordinator cannot work them out.
     pub read_counts: Option<RemovedCounts>,
+    /// Whether the key's first reachable home coordinates the write, so that the answers to concurrent updates
+    /// show them one after the other. A condition implies this.
+    pub is_ordered: bool,
 }
 
 impl Default for WriteOptions {
@@ -266,28 +273,9 @@ impl Default for WriteOptions {
             ttl: None,
             expires_at: None,
             read_counts: None,
+            is_ordered: false,
         }
     }
-}
-
-/// A precondition for a put.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Condition {
-    /// Riak's `if_none_match`: the key does not exist.
-    NoneMatch,
-    /// Riak's `if_not_modified`: the state of the key is exactly what a client with this context has seen.
-    NotModified(Context),
-}
-
-/// Why a [`Condition`] was not met.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum UnmetCondition {
-    /// The key exists, which violates [`Condition::NoneMatch`].
-    Found,
-    /// The key does not exist, which violates [`Condition::NotModified`].
-    NotFound,
-    /// The key has changed since the client read it, which violates [`Condition::NotModified`].
-    Modified,
 }
 
 /// The quorum that a [`ClientError::QuorumUnmet`](crate::ClientError::QuorumUnmet) refers to.

@@ -44,6 +44,9 @@ pub enum ReplicaMessage {
         fence: u64,
         /// The timestamp of the version that a put acknowledges on the strength of this copy.
         put_at: Option<WallTime>,
+        /// Whether the receiver replies [`Differs`](ReplicaError::Differs) if it had anything that `siblings`
+        /// lacks, or cannot know. It stores them either way.
+        is_conditional: bool,
     },
     /// Asks whether the receiver durably holds exactly this state. The reply is `WriteReply` or `Held`.
     Confirm { op: OpId, key: Key, digest: Digest },
@@ -87,7 +90,7 @@ pub enum ReplicaError {
     Overloaded,
     /// The replica has not recovered the partition since losing its disk, so a missing key proves nothing.
     Recovering,
-    /// The replica's state is not the one that it was asked to confirm.
+    /// The replica's state is not the one that it was asked to confirm, or contests a conditional write.
     Differs,
     /// The write was sent with a lower fence than the replica's, which is included here, so it may predate
     /// data that was reaped. The sender may resend it if it is still needed.

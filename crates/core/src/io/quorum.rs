@@ -49,10 +49,15 @@ impl Needs {
         let total = w
             .max(dw)
             .max(resolve_node_confirms(options.node_confirms, props, n)?);
+        let mut homes = resolve_optional(options.pw, props.pw, n)?;
+        if options.condition.is_some() && options.pw.is_none_or(|pw| pw == Quorum::Default) {
+            let asked = if options.w == Quorum::Default { n } else { w };
+            homes = homes.max(asked.min(n / 2 + 1));
+        }
         Ok(Self {
             n,
             total,
-            homes: resolve_optional(options.pw, props.pw, n)?,
+            homes,
             sloppy: options.sloppy,
         })
     }
@@ -61,6 +66,11 @@ impl Needs {
     /// newer bucket properties.
     pub fn validate(&self, config: &Config) -> Result<(), InvalidRequest> {
         self.validate_for(config.n)
+    }
+
+    /// Returns whether any two writes with these needs share a home.
+    pub(crate) fn has_majority(self) -> bool {
+        self.homes_min() > self.n / 2
     }
 
     /// Returns how many of the replies must come from homes. Without a sloppy quorum, that is all of them.
@@ -459,7 +469,7 @@ mod tests {
                 Err(InvalidRequest::Quorum { asked, n: within }) => {
                     asked == count && within == n && !(1..=n).contains(&count)
                 }
-                Err(InvalidRequest::Replicas { .. } | InvalidRequest::OneValue) => false,
+                Err(_) => false,
             }
         }
 

@@ -12,9 +12,10 @@ mod put;
 pub(crate) mod recent_puts;
 mod remote_puts;
 mod request_memory;
+pub(crate) mod retry_checks;
 
 pub(crate) use self::conditional::{ConditionalPut, ReadPurpose};
-pub(crate) use self::forward::ForwardedPuts;
+pub(crate) use self::forward::{ForwardedPuts, is_first_home};
 pub(crate) use self::get::{GetCaller, GetResult, Gets, SloppyReads};
 pub(crate) use self::listings::Listings;
 pub(crate) use self::offers::Offers;

@@ -401,6 +401,7 @@ fn send_to_receivers(cx: &mut Cx, order: &RescueOrder, op: OpId, key: &Key, sibl
             hint_home,
             fence,
             put_at: None,
+            is_conditional: false,
         };
         cx.send(to, Message::Replica(write));
     }

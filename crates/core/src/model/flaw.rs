@@ -182,6 +182,12 @@ flaws! {
         /// A node changes users and properties on its own, and answers as soon as it has saved them (Cartwheel
         /// 0.2.0).
         SettingsWithoutMajority = "settings-without-majority",
+        /// The node that receives a conditional write reads the key, and then writes it (Riak; Cartwheel 0.2.0).
+        ConditionOnlyRead = "condition-only-read",
+        /// A home accepts a conditional write although it has a rival one.
+        HomesIgnoreRivals = "homes-ignore-rivals",
+        /// The retry of a conditional write succeeds if it finds its earlier attempt, which may have lost.
+        RetryIgnoresRivals = "retry-ignores-rivals",
     }
 }
 

@@ -10,6 +10,7 @@
 //! A key's hints are part of its record. They need no second copy of the value, and a crash cannot separate a
 //! write from its hint.
 
+mod condition;
 mod coordinate;
 #[cfg(test)]
 mod forwarded_write_laws;
@@ -32,6 +33,8 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+pub(crate) use self::condition::Objection;
+pub use self::condition::{Condition, UnmetCondition};
 pub use self::old_content::{OldContent, RescuedKey};
 pub use self::provenance::{Cutoff, Provenance, Writer};
 pub use self::stamp::Stamp;
@@ -85,6 +88,10 @@ pub struct Write {
     /// Whether the write must remove exactly the increments that its client has seen, or else be refused. The
     /// coordinator sets this for a write that removes from a data type, once all members have that rule.
     pub is_exact: bool,
+    /// What the stored state must be like. It is judged at `expiry_cutoff`, which the coordinator sets.
+    pub condition: Option<Condition>,
+    /// Whether `expiry` applies only if the operation creates its data type, which otherwise keeps its own.
+    pub keeps_expiry: bool,
 }
 
 impl Write {

@@ -23,6 +23,7 @@ impl Machines {
         let waiting = self.offers.waiting()
             + self.copy_checks.running()
             + self.history_checks.running()
+            + self.retry_checks.running()
             + self.waiting_clients.len();
         self.gets.running() + self.puts.running() + self.forwards.running() + waiting
     }

@@ -8,9 +8,10 @@ use crate::env::cx::{Caller, Cx};
 use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{ClientOp, ClientRequest, WriteOptions};
 use crate::io::quorum::{GetNeeds, Needs};
-use crate::machines::coordinator::{ConditionalPut, GetCaller, PutRequest, ReadPurpose, SloppyReads};
+use crate::machines::coordinator::{GetCaller, PutRequest, SloppyReads, is_first_home};
 use crate::model::bucket::quorum::InvalidRequest;
 use crate::model::datatype::{Mutation, Op};
+use crate::model::flaw::Flaw;
 use crate::model::id::RequestId;
 use crate::model::record::{Write, WriteContent};
 use crate::model::version::{Context, Expiry, Policy, Value};
@@ -67,7 +68,7 @@ impl Machines {
 
         let caller = Caller::Client(call);
         let props = cx.effective_props(&key);
-        let (write, mut options) = match op {
+        let (mut write, options) = match op {
             ClientOp::Get(options) => {
                 let needs = GetNeeds::of(&options, &cx.props_of_get(&key)).map_err(ClientError::Invalid)?;
                 self.gets.admit(cx, &key, needs.needs)?;
@@ -95,36 +96,54 @@ impl Machines {
             }
             ClientOp::Update { op, context, options } => {
                 let ttl = options.ttl.unwrap_or(props.ttl);
-                (write_of_change(cx, request, context, op, ttl), options)
+                let write = write_of_change(cx, request, context, op, ttl);
+                (
+                    Write {
+                        keeps_expiry: options.ttl.is_none(),
+                        ..write
+                    },
+                    options,
+                )
+            }
+            ClientOp::Touch(options) => {
+                let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
+                let ttl = options.ttl.unwrap_or(props.ttl);
+                let touch =
+                    PutRequest::of_import(cx, request, key, needs, expires_at).with_options(cx, options);
+                return self.start_touch(cx, caller, touch, ttl);
             }
             ClientOp::Merge { siblings, options } => {
                 let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
                 let import =
                     PutRequest::of_import(cx, request, key, needs, expires_at).with_options(cx, options);
-                return self.puts.merge(cx, caller, import, siblings);
+                return self.puts.import(cx, caller, import, siblings);
             }
         };
 
         let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
-        let condition = options.condition.take();
+        write.condition.clone_from(&options.condition);
         let put = PutRequest::new(key, Arc::new(write), needs, expires_at).with_options(cx, options);
         check_data_type(cx, &put).map_err(ClientError::Invalid)?;
 
-        // The retry of a known put skips the condition, which its own earlier attempt could make fail.
-        if let Some(condition) = condition
-            && !self.puts.knows(&put)
+        // Its candidates may all be unreachable, and this node none of them.
+        if put.is_conditional()
+            && let Some(error) = put.unreachable_quorum(cx)
         {
-            let waiting = ConditionalPut::new(caller, ReadPurpose::Condition(condition), put);
-            return self.read_for_put(cx, waiting, expires_at);
+            put.refuse(cx, caller, error);
+            return Ok(());
         }
         self.coordinate_or_forward(cx, caller, put);
         Ok(())
     }
 
-    /// Coordinates the put if this node is one of the key's homes and is not overloaded. Otherwise forwards
-    /// it.
+    /// Coordinates the put if this node is one of the key's homes, or for an ordered put the first, and is not
+    /// overloaded. Otherwise forwards it.
     pub(super) fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        let is_home = cx.read_homes(&put.key, put.needs.n).contains(&cx.me());
+        let is_home = if put.is_ordered && !self.puts.knows(&put) && !cx.has(Flaw::ConditionOnlyRead) {
+            is_first_home(cx, &put)
+        } else {
+            cx.read_homes(&put.key, put.needs.n).contains(&cx.me())
+        };
         if !is_home {
             let returned_put = self.forwards.start(cx, caller, put);
             self.coordinate_returned_put(cx, returned_put);
@@ -162,6 +181,8 @@ fn write_of_value(
         was_forwarded: false,
         read_counts: options.read_counts.clone(),
         is_exact: false,
+        condition: None,
+        keeps_expiry: false,
         expiry_cutoff: None,
     }
 }
@@ -182,6 +203,8 @@ fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op
         expiry_cutoff: None,
         read_counts: None,
         is_exact: false,
+        condition: None,
+        keeps_expiry: false,
     }
 }
 

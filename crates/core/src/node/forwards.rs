@@ -31,6 +31,8 @@ impl Machines {
                 time_left,
                 expiry,
                 read_counts,
+                condition,
+                keeps_expiry,
             }
             | ForwardMessage::Request {
                 op,
@@ -43,6 +45,8 @@ impl Machines {
                 time_left,
                 expiry,
                 read_counts,
+                condition,
+                keeps_expiry,
             } => {
                 let keeps_time = !cx.has(Flaw::LateForwardIsNew);
                 let write = Arc::new(Write {
@@ -54,6 +58,8 @@ impl Machines {
                     was_forwarded: keeps_time,
                     read_counts,
                     is_exact: false,
+                    condition,
+                    keeps_expiry,
                     expiry_cutoff: None,
                 });
                 let mut put = PutRequest::new(key, write, needs, cx.deadline_after(time_left));

@@ -87,6 +87,7 @@ impl Machines {
             Timer::Put(op) => self.puts.contains(op),
             Timer::CopyCheck(op) => self.copy_checks.contains(op),
             Timer::HistoryCheck(op) => self.history_checks.contains(op),
+            Timer::RetryCheck(op) => self.retry_checks.contains(op),
             Timer::Forward(op) => self.forwards.contains(op),
             Timer::Offer(ticket) => self.offers.contains(ticket),
             Timer::Listing(call) => self.listings.contains(call),

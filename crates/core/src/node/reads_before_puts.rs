@@ -1,7 +1,6 @@
 //! Puts that [start with a get](crate::machines::coordinator::ConditionalPut).
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::Machines;
@@ -9,14 +8,13 @@ use crate::env::cx::{Caller, Cx};
 use crate::env::pending_storage::Waiter;
 use crate::env::reports::Reports;
 use crate::io::boundary::reply::ClientError;
-use crate::io::boundary::{Answer, Condition, QuorumKind, ReadOptions};
+use crate::io::boundary::{Quorum, QuorumKind, ReadOptions};
 use crate::io::message::envelope::DotsMessage;
 use crate::io::quorum::GetNeeds;
 use crate::machines::coordinator::copy_checks::{CheckedCopy, CopyChecks};
 use crate::machines::coordinator::history_checks::HistoryChecks;
-use crate::machines::coordinator::{
-    ConditionalPut, GetCaller, GetResult, PutRequest, ReadPurpose, answer_caller,
-};
+use crate::machines::coordinator::retry_checks::CheckedRetry;
+use crate::machines::coordinator::{ConditionalPut, GetCaller, GetResult, PutRequest, ReadPurpose};
 use crate::model::datatype::Op;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
@@ -29,6 +27,13 @@ impl Machines {
     /// Coordinates a put on this node. A data type operation reads the key first, because this node's copy
     /// may lack acknowledged writes.
     pub(super) fn coordinate(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        if self.may_have_forgotten(cx, &put) {
+            let checked = self.retry_checks.start(cx, caller, put);
+            return self.on_retry_checked(cx, checked);
+        }
+        if put.is_conditional() {
+            return self.coordinate_conditional(cx, caller, put);
+        }
         let WriteContent::Changed(mutation) = &put.write.value else {
             return self.puts.start(cx, caller, put);
         };
@@ -46,6 +51,29 @@ impl Machines {
         }
     }
 
+    /// A data type needs no help, because it has the IDs of its requests.
+    fn may_have_forgotten(&self, cx: &Cx, put: &PutRequest) -> bool {
+        matches!(put.write.value, WriteContent::Value(_))
+            && put.write.attempt() > 0
+            && !put.has_asked_for_dot
+            && !self.puts.knows(put)
+            && self.puts.known_dot(cx, put.write.identity(), &put.key).is_none()
+    }
+
+    pub(super) fn on_retry_checked(&mut self, cx: &mut Cx, checked: CheckedRetry) {
+        let Some((caller, put, dot)) = checked else { return };
+        if let Some(dot) = dot {
+            self.puts.record_dot(cx, &put, dot);
+        }
+
+        // The dot helps only if this node's copy covers it.
+        if dot.is_some() && !put.is_conditional() {
+            self.read_before_change(cx, caller, put);
+        } else {
+            self.coordinate(cx, caller, put);
+        }
+    }
+
     pub(super) fn on_dots(&mut self, cx: &mut Cx, from: NodeId, message: DotsMessage) {
         let is_trusted = cx.startup.is_serving() && self.gossip.ensure_compared_with(cx, from);
         match message {
@@ -53,6 +81,14 @@ impl Machines {
                 HistoryChecks::on_ask(cx, from, op, key, is_trusted);
             }
             DotsMessage::Ask { op, key, .. } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
+            DotsMessage::Recall { op, key, identity } => {
+                let dot = self.puts.known_dot(cx, identity, &key);
+                CopyChecks::answer(cx, from, op, Some(dot.into_iter().collect()));
+            }
+            DotsMessage::Reply { op, dots } if self.retry_checks.contains(op) => {
+                let checked = self.retry_checks.on_reply(cx, from, op, dots.as_ref());
+                self.on_retry_checked(cx, checked);
+            }
             DotsMessage::Reply { op, dots } => {
                 let dots = if is_trusted { dots } else { None };
                 if self.history_checks.contains(op) {
@@ -131,13 +167,19 @@ impl Machines {
 
     /// Fails an operation with the error of its get. "No such element" could be wrong, and the client would
     /// conclude that there is nothing to remove.
-    fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
+    pub(super) fn fail_unread_change(
+        &self,
+        cx: &mut Cx,
+        caller: Caller,
+        put: &PutRequest,
+        error: ClientError,
+    ) {
         let mut put = put.clone();
         put.may_be_applied = put.may_be_applied || self.puts.knows(&put);
         put.refuse(cx, caller, error);
     }
 
-    /// Starts the get that must come before a put. It uses the default R.
+    /// Starts the get that must come before a put. It uses the default R, except for a condition.
     pub(super) fn read_for_put(
         &mut self,
         cx: &mut Cx,
@@ -147,12 +189,20 @@ impl Machines {
         let key = waiting.put.key.clone();
         // While N is being raised, a get has fewer homes than a put.
         let n = waiting.put.needs.n.min(cx.props_of_get(&key).n);
-        let options = ReadOptions {
+        let mut options = ReadOptions {
             n: Some(n),
             // A fallback may have only the latest updates, so it cannot confirm that an element is missing.
             sloppy: !matches!(waiting.purpose, ReadPurpose::Refused),
             ..ReadOptions::default()
         };
+        if matches!(waiting.purpose, ReadPurpose::Condition) {
+            let at_most_majority = |count: u8| Quorum::Count(count.min(n / 2 + 1));
+            let put = waiting.put.needs;
+            options.r = at_most_majority(put.total.max(put.homes));
+            options.pr = Some(at_most_majority(put.homes_min()));
+            options.node_confirms = Some(0);
+            options.notfound_ok = Some(true);
+        }
         let needs = GetNeeds::of(&options, &cx.props_of_get(&key)).map_err(ClientError::Invalid)?;
 
         self.gets.admit(cx, &key, needs.needs)?;
@@ -176,20 +226,16 @@ impl Machines {
         } = *conditional;
 
         // Even a get that has failed may have heard the one home that has the key.
-        if !matches!(purpose, ReadPurpose::Condition(_)) && !replies.is_empty() {
-            cx.merge(put.key.clone(), replies.clone(), None, Waiter::Ignored);
-            if !cx.is_home(&put.key) {
-                // If the operation is rejected, this copy gets no hint.
-                self.schedule_handoff(cx, &put.key);
-            }
+        if matches!(purpose, ReadPurpose::Refused | ReadPurpose::CatchUp { .. }) {
+            self.merge_replies(cx, &put.key, &replies);
         }
 
         match (purpose, result) {
-            (ReadPurpose::Condition(_), Ok(_)) if put.write.was_applied_to(&replies) => {
-                self.coordinate_or_forward(cx, caller, put);
+            (ReadPurpose::Condition, Ok(_)) => self.put_if(cx, caller, put, &replies),
+            (ReadPurpose::Touch(expiry), Ok(read)) => self.renew(cx, caller, put, read, &replies, expiry),
+            (ReadPurpose::Condition | ReadPurpose::Touch(_), Err(error)) => {
+                self.fail_unread_change(cx, caller, &put, error)
             }
-            (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
-            (ReadPurpose::Condition(_), Err(error)) => put.refuse(cx, caller, error),
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
             // The read failed while this node was cut off. Its copy is probably stale and the homes are about
             // to be reachable again, so repeat the read. But only once: over a one-way link,
@@ -205,31 +251,25 @@ impl Machines {
         }
     }
 
-    /// Executes a conditional put if `read` meets its condition, and fails it otherwise.
-    fn put_if(
-        &mut self,
-        cx: &mut Cx,
-        caller: Caller,
-        mut put: PutRequest,
-        condition: &Condition,
-        read: Answer,
-    ) {
-        // The write must be later than everything that the get has found.
-        let write = Arc::make_mut(&mut put.write);
-        write.written_at = write.written_at.max(read.context().write_time(cx.now.wall));
-
-        let read = read.expired(|| cx.cluster_time().for_reads);
-        match condition.unmet(&read) {
-            None => {
-                condition.assert_covers(&read);
-                self.coordinate_or_forward(cx, caller, put);
-            }
-            Some(unmet) => answer_caller(cx, caller, Err(ClientError::Unfit(unmet))),
+    pub(super) fn merge_replies(&mut self, cx: &mut Cx, key: &Key, replies: &Siblings) {
+        if replies.is_empty() {
+            return;
+        }
+        cx.merge(key.clone(), replies.clone(), None, Waiter::Ignored);
+        if !cx.is_home(key) {
+            // If the operation is rejected, this copy gets no hint.
+            self.schedule_handoff(cx, key);
         }
     }
 
     /// Applies an operation to this node's copy, into which the `replies` to a get have been merged.
-    fn change_after_read(&mut self, cx: &mut Cx, caller: Caller, mut put: PutRequest, replies: &Siblings) {
+    pub(super) fn change_after_read(
+        &mut self,
+        cx: &mut Cx,
+        caller: Caller,
+        mut put: PutRequest,
+        replies: &Siblings,
+    ) {
         // The store rejects the removal of a missing element, but would silently leave a flag as it is.
         if let WriteContent::Changed(mutation) = &put.write.value
             && !put.has_read

@@ -39,6 +39,7 @@ impl Machines {
                 hint_home,
                 fence,
                 put_at,
+                is_conditional,
             } => {
                 // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
                 // good). A write with a lower one could restore a deleted value.
@@ -51,7 +52,8 @@ impl Machines {
 
                 cx.startup
                     .note_replica_write(cx.env, from, &key, &siblings, put_at);
-                self.on_write(cx, from, op, key, siblings, hint_home);
+                self.note_write(cx, from, &key, &siblings, hint_home);
+                ReplicaServer::on_write(cx, from, op, key, siblings, hint_home, is_conditional);
             }
             ReplicaMessage::Confirm { op, key, digest } => {
                 ReplicaServer::on_confirm(cx, from, op, key, digest);
@@ -131,28 +133,26 @@ impl Machines {
         }
     }
 
-    /// Handles a write that has passed the fence.
-    fn on_write(
+    /// Tells the other state machines of a write that has passed the fence.
+    fn note_write(
         &mut self,
         cx: &mut Cx,
         from: NodeId,
-        op: OpId,
-        key: Key,
-        siblings: Siblings,
+        key: &Key,
+        siblings: &Siblings,
         hint_home: Option<NodeId>,
     ) {
         // `ReplicaServer::on_write` discards a hint for this node itself.
         let gets_no_hint = hint_home.is_none_or(|home| home == cx.me());
-        if gets_no_hint && !cx.is_home(&key) {
+        if gets_no_hint && !cx.is_home(key) {
             // No hint will take this write to the homes, so ownership handoff has to.
-            self.schedule_handoff(cx, &key);
+            self.schedule_handoff(cx, key);
         } else if hint_home.is_none() && cx.env.config.repair.read_repair {
             // This node is a home, and was addressed as one. It has the key repaired if the sender fails.
-            self.recent_writes.record(cx, from, &key);
+            self.recent_writes.record(cx, from, key);
         }
 
-        self.puts.record_remote(cx, &key, &siblings);
-        ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);
+        self.puts.record_remote(cx, key, siblings);
     }
 
     fn on_read_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<Siblings, ReplicaError>) {

@@ -246,6 +246,17 @@ impl Machines {
             (Ok(Ok(change)), Waiter::Confirm { from, op, digest }) if change.siblings.digest() != digest => {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Differs));
             }
+            (
+                Ok(Ok(change)),
+                Waiter::Write {
+                    from,
+                    op,
+                    conditional: Some(sent),
+                },
+            ) if ReplicaServer::contests(cx, &key, &sent, &change.siblings) => {
+                ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Differs));
+                await_sync(cx, ticket, Waiter::Ignored, key, &change);
+            }
             (Ok(Ok(change)), Waiter::CopyCheck(op)) => self.on_own_copy(cx, op, Some(change.siblings)),
             (Ok(Ok(change)), Waiter::DurableDots { from, op, .. }) => {
                 let dots = Some(change.siblings.dots());
@@ -286,6 +297,7 @@ impl Machines {
             (UpdateError::SiblingsTooLarge { bytes }, Waiter::Put(op)) => {
                 self.puts.on_siblings_too_large(cx, op, bytes);
             }
+            (UpdateError::MovedOn, Waiter::Put(op)) => self.puts.on_unmet_condition(cx, op),
             (UpdateError::LongHistory, Waiter::Put(op)) => {
                 for (caller, put) in self.puts.on_long_history(cx, op) {
                     let checked = self.history_checks.start(cx, caller, put);
@@ -356,7 +368,7 @@ impl Machines {
             Waiter::Put(op) => self.puts.on_durable(cx, op),
             Waiter::HintRelease { home } => self.hints.on_unconditional_deletion(cx, home, key, bytes),
             Waiter::PutHint { op, home } => self.puts.on_hint_stored(cx, op, home),
-            Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
+            Waiter::Write { from, op, .. } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::on_write_durable(cx, from, op);
             }
             Waiter::DurableDots { from, op, dots } => {
@@ -386,7 +398,7 @@ impl Machines {
                 }
             }
             Waiter::PutHint { op, home } => self.puts.on_hint_failed(cx, op, home),
-            Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
+            Waiter::Write { from, op, .. } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Storage(error)));
             }
             Waiter::HintDelete { home, .. }

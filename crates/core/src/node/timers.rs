@@ -46,6 +46,10 @@ impl Machines {
                 let checked = self.history_checks.end(cx, op);
                 self.on_history_checked(cx, checked);
             }
+            Timer::RetryCheck(op) => {
+                let checked = self.retry_checks.end(cx, op, None);
+                self.on_retry_checked(cx, checked);
+            }
             Timer::Hedge(op) => self.gets.on_hedge(cx, op),
             Timer::GetState(op) => {
                 let checked = self.gets.on_late_state(cx, op);
@@ -128,7 +132,8 @@ impl Machines {
             + self.forwards.running()
             + self.offers.waiting()
             + self.copy_checks.running()
-            + self.history_checks.running();
+            + self.history_checks.running()
+            + self.retry_checks.running();
         puts > 0 || self.gets.conditional_puts().next().is_some()
     }
 
@@ -157,5 +162,6 @@ impl Machines {
             .chain(self.gets.conditional_puts())
             .chain(self.copy_checks.requests())
             .chain(self.history_checks.requests())
+            .chain(self.retry_checks.requests())
     }
 }

@@ -153,6 +153,8 @@ fn a_coordinator_that_starts_without_the_handshake_is_believed() {
         time_left,
         expiry: Expiry::NEVER,
         read_counts: None,
+        condition: None,
+        keeps_expiry: false,
     };
     cluster.deliver(5, 1, Message::Forward(request));
     cluster.advance(10 * SHORT);

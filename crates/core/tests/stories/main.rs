@@ -3,6 +3,7 @@
 mod abandoned_writes;
 mod catching_up;
 mod clocks;
+mod conditions;
 mod deleted_counts;
 mod digests;
 mod filled_gets;
@@ -24,6 +25,7 @@ mod pruning;
 mod puts;
 mod quorums;
 mod refills;
+mod renewals;
 mod repeated_requests;
 mod replaced_copies;
 mod retained_tombstones;

@@ -325,6 +325,7 @@ fn setting_properties_succeeds_once_they_are_on_the_disk() {
             ..Props::default()
         },
     );
+    cluster.advance(crate::LONG);
     let refused = "n2 refuses: n_val = 4: must be in 1..=3 (the cluster's n, or its type's n_val)";
     assert_eq!(cluster.log.last().map(String::as_str), Some(refused));
 }

@@ -47,6 +47,7 @@ const PUTS: Story = Story::new(
     3,
     &[Then(1, Put("milk")), Together(2, Put("eggs")), Then(3, Get)],
 );
+const RACE: Story = Story::new("race", 4, &[Then(2, Create("ann")), Together(4, Create("bob"))]);
 const RETURN: Story = Story::new(
     "return",
     3,
@@ -146,6 +147,13 @@ fn check(story: Story) {
 #[ignore = "second tier: slow"]
 fn concurrent_puts_are_all_kept() {
     check(PUTS);
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn one_conditional_put_wins() {
+    check(RACE);
+    check(RACE.by_riak_clients());
 }
 
 #[test]
@@ -263,6 +271,7 @@ fn one_fault_brings_a_removed_element_back_if_attempts_have_no_numbers() {
 fn the_search_finds_planted_bugs() {
     for (flaw, story, guarantee, faults) in [
         (Flaw::ExpiryTakesSiblings, EXPIRY, Guarantee::Kept, 0),
+        (Flaw::ConditionOnlyRead, RACE, Guarantee::OneWinner, 0),
         (Flaw::AmnesiaReusesActor, RETURN, Guarantee::Kept, 1),
         (Flaw::WCountsPartitions, PUTS, Guarantee::AllShown, 1),
         (

@@ -161,7 +161,7 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
             query.push(format!("sloppy_quorum={}", options.sloppy));
             (Method::GET, None, Bytes::new())
         }
-        ClientOp::Update { .. } | ClientOp::Merge { .. } => {
+        ClientOp::Update { .. } | ClientOp::Touch(_) | ClientOp::Merge { .. } => {
             unreachable!("clients of real processes write plain values")
         }
         ClientOp::Put {

@@ -33,7 +33,7 @@ pub(crate) fn redact_input(input: &Input) -> Input {
             ClientOp::Put { value, .. } => *value = redact_value(value),
             ClientOp::Update { op, .. } => *op = op.with_values(&redact_element),
             ClientOp::Merge { siblings, .. } => redact_siblings(siblings),
-            ClientOp::Get(_) => {}
+            ClientOp::Get(_) | ClientOp::Touch(_) => {}
         },
         Input::Peer { message, .. } => redact_message(message),
         Input::Storage(completion) => redact_completion(completion),

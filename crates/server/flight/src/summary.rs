@@ -168,7 +168,7 @@ impl Summarizer {
                         value: Value::Tombstone,
                         ..
                     } => SummaryKind::Delete,
-                    ClientOp::Put { .. } | ClientOp::Merge { .. } => SummaryKind::Put,
+                    ClientOp::Put { .. } | ClientOp::Touch(_) | ClientOp::Merge { .. } => SummaryKind::Put,
                     ClientOp::Update { .. } => SummaryKind::Update,
                 };
                 self.requests

@@ -117,6 +117,7 @@ pub fn http(bytes: &[u8]) {
             drop((put.key(id), put.op(Bytes::copy_from_slice(body))));
         }
         Call::Delete(delete) => drop(delete.read_op()),
+        Call::Touch(touch) => drop(touch.op()),
         Call::DataType(call) => {
             let effective_props =
                 Config::new(NodeId(1), Ring::new(&[NodeId(1)], 8, 1).expect("a ring")).effective_props();
@@ -168,6 +169,7 @@ pub fn pb(bytes: &[u8]) {
                     drop((put.key(cartwheel_core::id::RequestId(7)), put.op()));
                 }
             }
+            Request::Touch(request) => drop(pb::Touch::new(&request, &defaults)),
             Request::Del(request) => drop(pb::Delete::new(&request, &defaults)),
             Request::DtUpdate(request) => drop(pb::DtUpdate::new(*request, &defaults)),
             Request::DtFetch(request) => drop(pb::DtFetch::new(&request, &defaults)),

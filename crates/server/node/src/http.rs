@@ -381,6 +381,7 @@ impl ClientApi {
             Call::Resources(resources) => resources.render(),
             Call::Get(get) => serve::get(client, id, &get).await,
             Call::Delete(delete) => serve::delete(client, id, &delete).await?,
+            Call::Touch(touch) => serve::touch(client, id, &touch).await,
             Call::DataType(call) => serve::data_type(client, id, &call, self.bodies.read_json(body)).await?,
             Call::Props(call) => {
                 if call.verb == PropsVerb::Reset {

@@ -40,6 +40,7 @@ impl Operation {
                 value: Value::Data(_) | Value::DataType(_),
                 ..
             }
+            | ClientOp::Touch(_)
             | ClientOp::Merge { .. } => Self::Put,
             ClientOp::Update { .. } => Self::Update,
         }

@@ -25,6 +25,7 @@ mod resources;
 mod response;
 mod route;
 mod siblings;
+mod touch;
 
 pub use call::{Call, Defaults, request_id};
 pub use datatype::{BucketDataType, DataType};
@@ -40,3 +41,4 @@ pub use refusal::Refusal;
 pub use resources::Resources;
 pub(crate) use response::not_utf8;
 pub use response::{Response, failed, pong, refused};
+pub use touch::Touch;

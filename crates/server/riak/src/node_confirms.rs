@@ -24,6 +24,7 @@ pub fn take_word(op: &mut ClientOp) -> Option<Quorum> {
         ClientOp::Get(options) => &mut options.node_confirms,
         ClientOp::Put { options, .. }
         | ClientOp::Update { options, .. }
+        | ClientOp::Touch(options)
         | ClientOp::Merge { options, .. } => &mut options.node_confirms,
     };
     let word = match (*confirms)? {
@@ -41,6 +42,7 @@ pub fn apply_word(op: &mut ClientOp, word: Quorum, props: &EffectiveProps) {
         ClientOp::Get(options) => (&mut options.r, props.r, options.n),
         ClientOp::Put { options, .. }
         | ClientOp::Update { options, .. }
+        | ClientOp::Touch(options)
         | ClientOp::Merge { options, .. } => (&mut options.w, props.w, options.n),
     };
 

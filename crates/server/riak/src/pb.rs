@@ -25,6 +25,7 @@ mod quorum;
 mod refusal;
 mod request;
 mod request_id;
+mod touch;
 mod versions;
 
 pub use cartwheel_wire::encode_quorum as code_of;
@@ -45,3 +46,4 @@ pub(crate) use quorum::within_n;
 pub use refusal::Refusal;
 pub use request::Request;
 pub use request_id::request_id;
+pub use touch::Touch;

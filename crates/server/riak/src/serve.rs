@@ -14,7 +14,7 @@ use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Context, Expiry, Policy};
+use cartwheel_core::version::{Expiry, Policy};
 use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 
 use crate::http::Defaults;
@@ -268,45 +268,22 @@ async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, Failure
     retry.without_sloppy_read().run(node).await.or(result)
 }
 
-/// Updates a data type. With `returns_value`, the answer contains the new value. The coordinator may have
-/// missed earlier updates while it was down, so that value is merged with the result of a get.
+/// Updates a data type. With `returns_value`, the key's first home applies the update, so that concurrent callers each
+/// get the value with their own update and the earlier ones.
 pub async fn update(
     node: &impl Node,
     request: RequestId,
     key: &Key,
-    change: ClientOp,
+    mut change: ClientOp,
     timeout: Option<Duration>,
     returns_value: bool,
 ) -> Result<Answer, Failure> {
-    let ClientOp::Update { op, options, .. } = &change else {
-        return Step::new(request, key, change, timeout).run(node).await;
-    };
-    // The core checks this too, but the flight recorder could not read back a deeper operation.
-    if op.depth() > DEPTH_MAX {
-        return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into());
+    if let ClientOp::Update { op, options, .. } = &mut change {
+        // The core checks this too, but the flight recorder could not read back a deeper operation.
+        if op.depth() > DEPTH_MAX {
+            return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into());
+        }
+        options.is_ordered = returns_value;
     }
-
-    let read = ClientOp::Get(ReadOptions {
-        n: options.n,
-        ..ReadOptions::default()
-    });
-    let changed = Step::new(request, key, change, timeout).run(node).await?;
-    if !returns_value {
-        return Ok(changed);
-    }
-
-    let get = Step::new(node.new_request_id(), key, read, timeout).part_of_write();
-    let Ok(found) = get.run(node).await else {
-        // An error would suggest that the update failed.
-        return Ok(changed);
-    };
-
-    let mut seen = changed.context().0;
-    seen.join(&found.context().0);
-    let siblings = changed.siblings.merge(&found.siblings, Policy::KeepSiblings);
-    Ok(Answer {
-        siblings,
-        seen: Some(Context(seen)),
-        ..changed
-    })
+    Step::new(request, key, change, timeout).run(node).await
 }

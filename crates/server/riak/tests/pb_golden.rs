@@ -130,6 +130,7 @@ impl Replay {
             ClientOp::Get(options) => options.r,
             ClientOp::Put { options, .. }
             | ClientOp::Update { options, .. }
+            | ClientOp::Touch(options)
             | ClientOp::Merge { options, .. } => options.w,
         };
         match quorum {

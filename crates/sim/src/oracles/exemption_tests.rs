@@ -335,6 +335,7 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
             hint_home: None,
             fence: 0,
             put_at: None,
+            is_conditional: false,
         };
         let requests = &mut fixture.oracle.known.replica_requests;
         requests.on_message(sent_second * SECOND, node, &message);
@@ -533,6 +534,8 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         let coordinate = Update::Coordinate {
             write: Arc::new(write),

@@ -122,6 +122,7 @@ impl Oracle {
             _ => request.request,
         };
         self.quorums.on_request(snapshot, node, id, request);
+        self.winners.on_request(snapshot, node, id, request);
         self.findings.one_value.on_use(snapshot, node, key);
         self.expiry.on_request(snapshot, node, request);
 

@@ -15,6 +15,7 @@ use super::findings::found;
 use super::requests::durable::{self, Claim};
 use super::requests::quorum::needs::QuorumNeeds;
 use super::requests::quorum::{self, PendingPut};
+use crate::oracles::evidence::facts::KeyFact;
 use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -246,6 +247,20 @@ impl Oracle {
             self.quorums.on_write_refused(node, &request.key, state);
         }
 
+        if let ReplicaMessage::WriteReply {
+            op,
+            result: Err(ReplicaError::Differs),
+        } = message
+            && let Some(request) = self.known.replica_requests.get(to, *op)
+            && let Some(sent) = &request.state
+        {
+            let held = snapshot.disk(node).read(&request.key);
+            let is_home = snapshot.homes(&request.key).contains(&node);
+            if !is_home || !sent.has_received(&held.context().0) {
+                self.facts.note(snapshot.at_ns, &request.key, KeyFact::Contested);
+            }
+        }
+
         if let ReplicaMessage::ReadReply {
             op, result: Ok(held), ..
         } = message
@@ -295,6 +310,8 @@ impl Oracle {
         self.overlap
             .on_get_response(snapshot, call, of_voters.as_ref().or(answer), reaped, findings);
         self.contexts.on_response(snapshot, call, answer, findings);
+        let evidence = (&self.known.losses, self.expiry.latest_wall);
+        self.winners.on_reply(snapshot, call, answer, evidence, findings);
         if let Some(answer) = answer {
             self.expiry
                 .on_response(snapshot, node, &answer.siblings, findings);

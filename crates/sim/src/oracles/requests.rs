@@ -12,3 +12,4 @@ pub(crate) mod recovery;
 pub(crate) mod regular_reads;
 pub(crate) mod saved_state;
 pub(super) mod timeouts;
+pub(crate) mod winners;

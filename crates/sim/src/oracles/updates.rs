@@ -54,6 +54,9 @@ impl Oracle {
         }
 
         let after = &change.siblings;
+        for state in [before, after] {
+            self.quorums.on_held(node.id(), key, state);
+        }
         match update {
             Update::Stamp { .. } => {
                 self.contexts.on_stamped(truth, key, before);

@@ -36,7 +36,7 @@ impl Oracle {
         let context = match &request.op {
             ClientOp::Put { context, .. } => Some(context),
             ClientOp::Update { context, .. } => context.as_ref(),
-            ClientOp::Get(_) | ClientOp::Merge { .. } => return,
+            ClientOp::Get(_) | ClientOp::Touch(_) | ClientOp::Merge { .. } => return,
         };
         if let Some(context) = context {
             let origin = Origin {

@@ -70,6 +70,8 @@ pub enum Invariant {
     CodecTruth,
     /// An acknowledged change of users or properties is in force, until a later one replaces it.
     SettingsHold,
+    /// Two racing conditional writes are never both told that they have won.
+    OneWinner,
 }
 
 impl Invariant {
@@ -78,9 +80,8 @@ impl Invariant {
 
     /// Returns whether this is a protocol invariant of every run. `Merged` applies only to data types,
     /// `NoUndo` to single-value buckets, `Expires` to scenarios with expiry, `LinksFlow` to those with
-    /// connections, `Deadline` to those without, and `SettingsHold` to those that change settings.
-    /// `JournalTruth` and `CodecTruth` are about formats rather
-    /// than the protocol.
+    /// connections, `Deadline` to those without, `SettingsHold` to those that change settings, and `OneWinner`
+    /// to those with conditional writes. `JournalTruth` and `CodecTruth` are about formats rather than the protocol.
     pub fn is_universal(self) -> bool {
         !matches!(
             self,
@@ -92,6 +93,7 @@ impl Invariant {
                 | Self::JournalTruth
                 | Self::CodecTruth
                 | Self::SettingsHold
+                | Self::OneWinner
         )
     }
 
@@ -121,6 +123,7 @@ impl Invariant {
             Self::JournalTruth => "no node stopped",
             Self::CodecTruth => "no node ran",
             Self::SettingsHold => "no change of users or properties was acknowledged",
+            Self::OneWinner => "no conditional write succeeded",
             Self::AtRest => "needs `rest`, and a cluster that converges",
         }
     }
@@ -174,6 +177,7 @@ impl Invariant {
             }
             Self::CodecTruth => "Data changed when it was encoded for a peer, a disk or a client",
             Self::SettingsHold => "An acknowledged change of users or properties was not in force",
+            Self::OneWinner => "Two racing conditional writes were both told that they had won",
             Self::Bounded => "The metadata of a key grows with its use",
             Self::AtRest => "Nodes keep changing or sending data although there is nothing left to do",
         }

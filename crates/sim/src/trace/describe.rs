@@ -105,6 +105,7 @@ pub fn text_of(bytes: &[u8]) -> Option<String> {
 pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, String, Fields) {
     let (kind, text) = match &request.op {
         ClientOp::Get(_) => (MessageKind::Get, String::new()),
+        ClientOp::Touch(_) => (MessageKind::Put, "touch".to_owned()),
         ClientOp::Merge { siblings, .. } => (MessageKind::Import, join(siblings.context().0.entries(), " ")),
         ClientOp::Put {
             value: written,
@@ -130,7 +131,7 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, S
     let is_sloppy = match &request.op {
         ClientOp::Get(options) => options.sloppy,
         ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.sloppy,
-        ClientOp::Merge { .. } => true,
+        ClientOp::Touch(_) | ClientOp::Merge { .. } => true,
     };
     let mut fields = fields::request(request, truth);
     if !is_sloppy {

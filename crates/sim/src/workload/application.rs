@@ -333,7 +333,7 @@ impl Clients {
                 let entries = self.begin_update(client, key, request, op, context.as_ref());
                 (entries, None)
             }
-            ClientOp::Get(_) | ClientOp::Merge { .. } => (first..first, None),
+            ClientOp::Get(_) | ClientOp::Touch(_) | ClientOp::Merge { .. } => (first..first, None),
         };
 
         let write = AppWrite {
@@ -460,7 +460,7 @@ impl Clients {
                 value: Value::Tombstone,
                 ..
             } => OperationKind::Delete,
-            ClientOp::Put { .. } | ClientOp::Merge { .. } => OperationKind::Put,
+            ClientOp::Put { .. } | ClientOp::Touch(_) | ClientOp::Merge { .. } => OperationKind::Put,
             ClientOp::Update { .. } => OperationKind::Update,
         };
         let finished = FinishedRequest {

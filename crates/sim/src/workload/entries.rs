@@ -178,6 +178,8 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         expiry_cutoff: None,
         read_counts: None,
         is_exact: true,
+        condition: None,
+        keeps_expiry: false,
     };
 
     let update = Update::Coordinate {

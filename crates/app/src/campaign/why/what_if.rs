@@ -352,7 +352,7 @@ impl<'a> Inquiry<'a> {
             };
 
             let mut finding = Finding::new(write.key(), self.concurrency(other, write));
-            let remark = "Its condition still held. A node checks it with a read before the write, so it is not a lock";
+            let remark = "Its condition still held. It excludes only other conditional writes, and only with a majority of the homes";
             finding.events.push(Event::from(*write).remark(remark).blamed());
             experiments.push(Experiment {
                 position: write.first.position,

@@ -35,5 +35,6 @@ pub(super) fn unfenced_write(op: OpId, key: Key, siblings: Siblings) -> Message 
         hint_home: None,
         fence: UNFENCED,
         put_at: None,
+        is_conditional: false,
     })
 }

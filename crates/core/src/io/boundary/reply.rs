@@ -104,6 +104,18 @@ impl fmt::Display for ClientError {
                     "data types need a bucket that keeps siblings; nothing was done"
                 )
             }
+            Self::Invalid(InvalidRequest::NoTtl) => {
+                write!(
+                    f,
+                    "a touch needs a ttl above 0, in the request or its bucket; nothing was done"
+                )
+            }
+            Self::Invalid(InvalidRequest::OldMembers) => {
+                write!(
+                    f,
+                    "a touch needs release 0.3.0 on all members; finish the upgrade first; nothing was done"
+                )
+            }
             Self::Overloaded { limit, cause } => {
                 write!(f, "overloaded: ")?;
                 match cause {

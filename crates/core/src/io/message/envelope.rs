@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::forward::ForwardMessage;
 use super::{AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage};
-use crate::model::id::{NodeId, OpId};
+use crate::model::id::{NodeId, OpId, RequestId};
 use crate::model::key::Key;
 use crate::model::listing::ListingMessage;
 use crate::model::membership::Callee;
@@ -88,6 +88,9 @@ pub enum DotsMessage {
         /// Whether the answer must wait for a sync, so that no crash brings earlier versions back.
         is_durable: bool,
     },
+    /// Asks for the dot that the write with this [identity](crate::model::record::Write::identity) has got. The
+    /// reply has no dots if the replica remembers none.
+    Recall { op: OpId, key: Key, identity: RequestId },
     /// `dots` is `None` if the replica cannot read the key, or may have lost it.
     Reply { op: OpId, dots: Option<VersionVector> },
 }

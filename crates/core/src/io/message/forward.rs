@@ -8,7 +8,7 @@ use crate::io::quorum::Needs;
 use crate::model::datatype::RemovedCounts;
 use crate::model::id::{OpId, RequestId};
 use crate::model::key::Key;
-use crate::model::record::WriteContent;
+use crate::model::record::{Condition, WriteContent};
 use crate::model::time::WallTime;
 use crate::model::version::{Context, Dot, Expiry};
 
@@ -31,6 +31,8 @@ pub enum ForwardMessage {
         time_left: Duration,
         expiry: Expiry,
         read_counts: Option<RemovedCounts>,
+        condition: Option<Condition>,
+        keeps_expiry: bool,
     },
     /// The sender is coordinating the put, and has no result yet.
     Accepted { op: OpId },
@@ -51,6 +53,8 @@ pub enum ForwardMessage {
         time_left: Duration,
         expiry: Expiry,
         read_counts: Option<RemovedCounts>,
+        condition: Option<Condition>,
+        keeps_expiry: bool,
     },
     /// The sender will execute the offered put when it gets `ticket` back, and not before.
     Ready { op: OpId, ticket: OpId },

@@ -26,6 +26,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::candidates::candidates;
+pub(crate) use self::candidates::is_first_home;
 use super::put::{PutRequest, answer_caller};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
@@ -123,7 +124,7 @@ impl ForwardedPuts {
     pub fn start_elsewhere(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let mut candidates = candidates(cx, &put);
         for node in cx.leaving_members() {
-            if !candidates.contains(&node) {
+            if !candidates.contains(&node) && !put.is_conditional() {
                 candidates.insert(0, node);
             }
         }
@@ -259,8 +260,10 @@ impl ForwardedPuts {
         let is_nobody_left = forward.candidates.is_empty() && forward.undecided.is_empty();
         if !is_about_node(&error) || is_nobody_left {
             // The client would take `NotAMember` to mean this node. Candidates run out only if this node is
-            // not among them, because its disk has failed.
-            let error = if may_lag {
+            // not among them, because its disk has failed or the put needs a home.
+            let error = if may_lag && forward.put.is_conditional() {
+                forward.put.too_few_homes()
+            } else if may_lag {
                 ClientError::StorageFailed
             } else {
                 error
@@ -328,6 +331,11 @@ impl ForwardedPuts {
             coordinator.has_ended = true;
             coordinator.dot = dot.or(coordinator.dot);
             forward.search(cx, op);
+            if forward.put.is_conditional() {
+                forward.put.may_be_applied = true;
+                let timeout = forward.put.timeout();
+                self.fail(cx, op, timeout);
+            }
         }
     }
 
@@ -528,6 +536,8 @@ impl ForwardedPut {
             time_left: self.put.expires_at.since(cx.time()),
             expiry: write.expiry,
             read_counts: write.read_counts.clone(),
+            condition: write.condition.clone(),
+            keeps_expiry: write.keeps_expiry,
         };
 
         let message = if planted_bugs::skips_handshake(cx) {
@@ -633,6 +643,11 @@ impl ForwardedPut {
 
     /// Reads the key from the homes, to find out whether the coordinator has sent them the write.
     fn search(&self, cx: &mut Cx, op: OpId) {
+        // A home may have a rival too, so only a retry can finish such a put.
+        if self.put.is_conditional() {
+            return;
+        }
+
         let me = cx.me();
         let key = &self.put.key;
         let homes = cx.placement(key, self.put.needs.n).homes();

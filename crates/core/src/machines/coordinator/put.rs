@@ -120,9 +120,16 @@ impl Puts {
     /// Sends the new state to the other replicas. The local store has applied the write, but not synced it
     /// yet.
     pub fn on_applied(&mut self, cx: &mut Cx, op: OpId, change: &Change) {
-        let Some(put) = self.running.get_mut(&op).filter(|put| put.new_state.is_none()) else {
+        let Some(put) = self.running.get_mut(&op) else {
             return;
         };
+        if let Some(state) = &put.new_state {
+            // A put that has started over counts its own copy anew, and a rival may have arrived since.
+            if put.request.is_conditional() && state.siblings.is_contested_by(&change.siblings) {
+                put.report_unmet_quorum(cx);
+            }
+            return;
+        }
 
         let state = NewState {
             siblings: change.siblings.clone(),

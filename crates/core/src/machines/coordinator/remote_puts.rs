@@ -21,12 +21,15 @@ impl RemotePuts {
                 continue;
             }
             let identity = identity(version.request, Some(&version.value));
-            match self.0.get_mut(identity, key) {
-                Some(dot) => *dot = version.dot,
-                None => self.0.push(retention.now, identity, key, version.dot),
-            }
+            self.insert(identity, key, version.dot, retention);
         }
+    }
 
+    pub fn insert(&mut self, identity: RequestId, key: &Key, dot: Dot, retention: Retention) {
+        match self.0.get_mut(identity, key) {
+            Some(known) => *known = dot,
+            None => self.0.push(retention.now, identity, key, dot),
+        }
         while self.0.exceeds(retention) {
             self.0.pop();
         }

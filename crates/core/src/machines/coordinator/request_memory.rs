@@ -9,7 +9,7 @@ use crate::io::boundary::Answer;
 use crate::io::quorum::Needs;
 use crate::model::id::{OpId, RequestId};
 use crate::model::key::Key;
-use crate::model::version::{Dot, Value};
+use crate::model::version::Dot;
 
 /// The maximum total size of the remembered responses. Beyond it, older puts keep only their dots, so a retry
 /// has to wait for W nodes again.
@@ -161,8 +161,8 @@ impl RequestStatus {
     }
 }
 
-/// Returns the approximate size of `answer` in memory, or `None` if it contains a data type. The content of a
-/// data type says little about its size in memory, and every operation creates another copy.
+/// Returns the approximate size of `answer` in memory, or `None` if it contains a data type. Every operation
+/// creates another copy of that.
 fn bytes_of(answer: &Answer) -> Option<u64> {
     let seen = answer
         .seen
@@ -171,12 +171,10 @@ fn bytes_of(answer: &Answer) -> Option<u64> {
 
     let mut bytes = DOT_BYTES * seen;
     for version in answer.siblings.versions() {
-        let value_bytes = match &version.value {
-            Value::Data(data) => data.len() as u64,
-            Value::Tombstone => 0,
-            Value::DataType(_) => return None,
-        };
-        bytes += value_bytes + VERSION_BYTES + DOT_BYTES * version.past.entries().len() as u64;
+        if version.is_data_type() {
+            return None;
+        }
+        bytes += version.memory_bytes() + VERSION_BYTES + DOT_BYTES * version.past.entries().len() as u64;
     }
     Some(bytes)
 }
@@ -187,6 +185,7 @@ mod tests {
     use crate::model::datatype::{DataType, Kind};
     use crate::model::id::{NodeId, StoreId};
     use crate::model::time::{Instant, WallTime};
+    use crate::model::version::Value;
     use crate::model::version::{Actor, Expiry, Policy, Siblings, Version, VersionVector};
     use alloc::sync::Arc;
     use alloc::vec;

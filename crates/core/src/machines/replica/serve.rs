@@ -116,6 +116,7 @@ impl ReplicaServer {
         key: Key,
         siblings: Siblings,
         hint_home: Option<NodeId>,
+        is_conditional: bool,
     ) {
         if !cx.storage_has_room_for_values() || !cx.admits_update(&key, Work::Replica) {
             MissedWrites::on_refusal(cx, &key);
@@ -133,7 +134,24 @@ impl ReplicaServer {
         if !cx.env.cluster.ring.is_home(from, key.token(), cx.n()) {
             cx.startup.record_inherited(cx.env, &key, &siblings);
         }
-        cx.merge(key, siblings, hint_home, Waiter::Write { from, op });
+        // The vote of a fallback is no home's. A former home is still asked as one, and has given up its copy.
+        let is_checked = is_conditional && (hint_home.is_none() || cx.is_home(&key));
+        let conditional = (is_checked && !cx.has(Flaw::HomesIgnoreRivals)).then(|| siblings.clone());
+        cx.merge(
+            key,
+            siblings,
+            hint_home,
+            Waiter::Write {
+                from,
+                op,
+                conditional,
+            },
+        );
+    }
+
+    /// Returns whether this node may have had a rival of the conditional write in `sent`, which has led to `stored`.
+    pub fn contests(cx: &Cx, key: &Key, sent: &Siblings, stored: &Siblings) -> bool {
+        !cx.is_complete_home(key) || sent.is_contested_by(stored)
     }
 
     /// Acknowledges a write. Call this only when the state is durable.
@@ -182,7 +200,15 @@ mod tests {
         let larger_than_the_limit = state(1, data(WAITING_VALUE_BYTES_MAX as usize + 1));
         let mut write = |op, siblings: &Siblings| {
             node.run(|cx| {
-                ReplicaServer::on_write(cx, NodeId(2), OpId(op), key.clone(), siblings.clone(), None);
+                ReplicaServer::on_write(
+                    cx,
+                    NodeId(2),
+                    OpId(op),
+                    key.clone(),
+                    siblings.clone(),
+                    None,
+                    false,
+                );
             });
             (node.take_updates().len(), node.take_sent())
         };

@@ -38,6 +38,10 @@ pub enum InvalidRequest {
     /// The request modifies a data type in a bucket that does not keep siblings, which would lose concurrent
     /// changes.
     OneValue,
+    /// A touch has no time to live, and neither has its bucket.
+    NoTtl,
+    /// A member's release would undo a touch.
+    OldMembers,
 }
 
 impl Quorum {

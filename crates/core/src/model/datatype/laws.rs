@@ -70,6 +70,8 @@ impl World {
                 expiry_cutoff: None,
                 read_counts: None,
                 is_exact: false,
+                condition: None,
+                keeps_expiry: false,
             }),
             earlier_dot: None,
             new_actor,

@@ -32,6 +32,8 @@ pub const INHERITED_TOTALS_MAX: usize = 1_024;
 
 /// An upper bound on the size of a total or a field without its name, both in memory and encoded.
 const PART_BYTES: u64 = 160;
+/// The memory of the first node of a field's map, however few entries it has.
+const NODE_BYTES: u64 = 800;
 
 /// The totals of the counts that were removed from one key, and for a delete also the deferred removes of
 /// the value that it has replaced. It is cheap to clone.
@@ -212,8 +214,9 @@ impl Totals {
     }
 
     fn bytes(&self) -> u64 {
-        let of_field =
-            |(field, totals): (&Field, &Self)| PART_BYTES + field.name.len() as u64 + totals.bytes();
+        let of_field = |(field, totals): (&Field, &Self)| {
+            PART_BYTES + NODE_BYTES + field.name.len() as u64 + totals.bytes()
+        };
         PART_BYTES * self.counts.len() as u64 + self.fields.iter().map(of_field).sum::<u64>()
     }
 

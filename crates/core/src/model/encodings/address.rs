@@ -10,13 +10,14 @@ use crate::model::membership::{Contact, Feature};
 /// What this release announces. A node of 0.2.0 turns a rule off if a member lacks its field.
 const FIELDS: &str = "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,\
                       lags=reported,requests=logged,changes=pending,deletes=exact,steps=renewed,\
-                      fences=replicated,forward=offer,ring=homes,settings=receipts";
+                      fences=replicated,forward=offer,ring=homes,settings=receipts,writes=checked";
 
 fn field(feature: Feature) -> &'static str {
     match feature {
         Feature::RetainedTombstones => "tombstones=retained",
         Feature::ReplicatedFences => "fences=replicated",
         Feature::Receipts => "settings=receipts",
+        Feature::CheckedWrites => "writes=checked",
     }
 }
 
@@ -48,7 +49,7 @@ mod tests {
         };
         assert_eq!(
             contact.with_features().address,
-            "host:1,attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,deletes=exact,steps=renewed,fences=replicated,forward=offer,ring=homes,settings=receipts"
+            "host:1,attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,deletes=exact,steps=renewed,fences=replicated,forward=offer,ring=homes,settings=receipts,writes=checked"
         );
         assert_eq!(Contact::default().with_features().address, FIELDS);
 
@@ -56,6 +57,7 @@ mod tests {
             Feature::RetainedTombstones,
             Feature::ReplicatedFences,
             Feature::Receipts,
+            Feature::CheckedWrites,
         ] {
             assert!(!contact.announces(feature));
             assert!(contact.with_features().announces(feature));

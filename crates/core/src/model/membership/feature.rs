@@ -12,6 +12,8 @@ pub(crate) enum Feature {
     ReplicatedFences,
     /// The member gives [receipts](crate::io::message::Receipt).
     Receipts,
+    /// The member checks the conditions of forwarded writes, recalls requests, and keeps renewed expiries.
+    CheckedWrites,
 }
 
 impl Cluster {

@@ -228,7 +228,11 @@ impl Record {
             written_at: write.written_at,
             value: Value::DataType(Arc::new(value)),
             removed: RemovedCounts::NONE,
-            expiry: write.expiry,
+            expiry: self
+                .siblings
+                .expiry_of_data_type()
+                .filter(|_| write.keeps_expiry)
+                .unwrap_or(write.expiry),
         })
     }
 

@@ -120,6 +120,8 @@ impl World {
                     expiry_cutoff: None,
                     read_counts: None,
                     is_exact: false,
+                    condition: None,
+                    keeps_expiry: false,
                 };
                 if is_forwarded {
                     self.forwarded.push(write.clone());

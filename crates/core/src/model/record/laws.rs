@@ -185,6 +185,8 @@ impl World {
                 expiry_cutoff: None,
                 read_counts: None,
                 is_exact: false,
+                condition: None,
+                keeps_expiry: false,
             }),
             earlier_dot: None,
             new_actor: Actor {
@@ -345,6 +347,8 @@ was_forwarded: false,
 expiry_cutoff: None,
 read_counts: None,
 is_exact: false,
+condition: None,
+keeps_expiry: false,
 };
         let earlier_dot = None;
         let hint_home = None;

@@ -40,6 +40,8 @@ impl Store {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         let coordinate = |bytes_max| Update::Coordinate {
             write: Arc::new(write.clone()),

@@ -68,6 +68,8 @@ fn put_with_earlier_dot(request: u128, context: Context, new_actor: u64, earlier
         expiry_cutoff: None,
         read_counts: None,
         is_exact: false,
+        condition: None,
+        keeps_expiry: false,
     };
     let policy = Policy::KeepSiblings;
     let new_actor = actor(new_actor);
@@ -329,6 +331,8 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         let new_actor = actor(turn as u64);
         let policy = Policy::KeepSiblings;
@@ -387,6 +391,8 @@ fn check_that_elements_stay_deleted_after(last: Value) {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         let put = Update::Coordinate {
             write: Arc::new(write),
@@ -458,6 +464,8 @@ fn pasts_stay_short_under_last_write_wins() {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         let policy = Policy::LastWriteWins;
         let hint_home = None;

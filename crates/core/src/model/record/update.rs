@@ -121,8 +121,8 @@ pub enum UpdateError {
     /// The record does not exist, or lacks the hint that the update was to delete or redirect. This keeps a
     /// hint from being subtracted from the totals twice.
     NotFound,
-    /// The state of the record has changed since the update was issued, or the record was to be deleted but
-    /// has hints, or is older than the cutoff of an age check.
+    /// The state of the record has changed since the update was issued or its condition was checked, or the
+    /// record was to be deleted but has hints, or is older than the cutoff of an age check.
     MovedOn,
     /// The data type rejects the operation.
     Mutation(Refusal),
@@ -216,6 +216,9 @@ impl Update {
                 };
                 let write =
                     record.apply_planted_bugs(write, *new_actor, settings.past_entries_max, *policy, *flaw);
+                if write.objection(&record.siblings, *earlier_dot, *policy).is_some() {
+                    return Err(UpdateError::MovedOn);
+                }
                 if let Some(bytes_max) = *bytes_max {
                     check_operation(&write, *earlier_dot, &record.siblings, bytes_max)?;
                 }

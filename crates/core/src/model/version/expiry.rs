@@ -6,7 +6,7 @@
 //! siblings.
 //!
 //! Each node expires its own copies, by the clocks of the majority. When two copies of a version are merged,
-//! the tombstone wins.
+//! the later expiry wins, because a [renewal](Siblings::renewed) has set it. Of equal ones, the tombstone wins.
 
 #[cfg(test)]
 mod laws;
@@ -80,9 +80,31 @@ impl Version {
         (self.expiry, self.has_expired())
     }
 
-    /// Returns whether `copy`, which has the same dot, adds nothing to what this version knows of its expiry.
-    fn knows_expiry_of(&self, copy: &Self) -> bool {
-        self.expiry <= copy.expiry && (self.is_tombstone() || !copy.is_tombstone())
+    /// Returns this version as `copy`, which has the same dot, changes it, or `None` if it adds nothing. A copy lacks
+    /// its expiry if it has passed through a release without that field.
+    fn with_expiry_of(&self, copy: &Self) -> Option<Self> {
+        if self.expiry_state() == copy.expiry_state() && self.is_tombstone() == copy.is_tombstone() {
+            return None;
+        }
+        if self.is_withdrawn() || copy.is_withdrawn() {
+            return (!self.is_withdrawn()).then(|| self.withdrawn());
+        }
+
+        let expiry = self
+            .expiry
+            .time()
+            .max(copy.expiry.time())
+            .map_or(Expiry::NEVER, Expiry);
+        let has_ended = |version: &Self| version.is_tombstone() && version.expiry >= expiry;
+        let value = match [self, copy].into_iter().find(|version| !version.is_tombstone()) {
+            Some(live) if !has_ended(self) && !has_ended(copy) => live.value.clone(),
+            _ => Value::Tombstone,
+        };
+        Some(Self {
+            value,
+            expiry,
+            ..self.clone()
+        })
     }
 }
 
@@ -128,10 +150,30 @@ impl Siblings {
             return version.expiry;
         }
 
-        self.data_types()
-            .map(|version| version.expiry)
-            .max()
-            .unwrap_or_default()
+        self.expiry_of_data_type().unwrap_or_default()
+    }
+
+    /// Returns `None` if the state has no data type.
+    pub(crate) fn expiry_of_data_type(&self) -> Option<Expiry> {
+        self.data_types().map(|version| version.expiry).max()
+    }
+
+    /// Returns this state, in which each value that is alive at `now` lives at least until `expiry`.
+    ///
+    /// The versions keep their dots, so a write that has read one replaces it whether or not it has seen the renewal.
+    #[must_use]
+    pub fn renewed(&self, now: WallTime, expiry: Expiry) -> Self {
+        self.map(|version| {
+            let is_alive = !version.is_tombstone() && !self.expiry_of(version).is_due(now);
+            Version {
+                expiry: if is_alive {
+                    version.expiry.max(expiry)
+                } else {
+                    version.expiry
+                },
+                ..version.clone()
+            }
+        })
     }
 
     /// Returns whether any version has an expiry, whether or not it has been reached.
@@ -142,30 +184,12 @@ impl Siblings {
             .any(|version| version.expiry != Expiry::NEVER)
     }
 
-    /// Returns this state, updated with the expiries in `other`. A copy lacks its expiry if it has passed
-    /// through a release without that field.
+    /// Returns this state, updated with the expiries in `other`.
     pub(super) fn with_expiries_of(&self, other: &Self) -> Self {
-        let is_known = |ours: &Version| {
-            other
-                .by_dot(ours.dot)
-                .is_none_or(|theirs| ours.knows_expiry_of(theirs))
-        };
-        if self.versions().iter().all(is_known) {
+        let changed = |ours: &Version| ours.with_expiry_of(other.by_dot(ours.dot)?);
+        if self.versions().iter().all(|ours| changed(ours).is_none()) {
             return self.clone();
         }
-
-        self.map(|ours| match other.by_dot(ours.dot) {
-            Some(theirs) if theirs.is_withdrawn() => ours.withdrawn(),
-            Some(theirs) => Version {
-                expiry: ours.expiry.min(theirs.expiry),
-                value: if theirs.is_tombstone() {
-                    Value::Tombstone
-                } else {
-                    ours.value.clone()
-                },
-                ..ours.clone()
-            },
-            None => ours.clone(),
-        })
+        self.map(|ours| changed(ours).unwrap_or_else(|| ours.clone()))
     }
 }

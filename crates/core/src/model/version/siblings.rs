@@ -52,8 +52,8 @@ impl Value {
 
 /// The result of one write.
 ///
-/// A version is immutable, with two exceptions: its causal history absorbs the versions that lose to it by
-/// timestamp, and its value becomes a tombstone when it expires.
+/// A version is immutable, with three exceptions: its causal history absorbs the versions that lose to it by
+/// timestamp, a renewal postpones its expiry, and its value becomes a tombstone when it expires.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
     /// The unique name of the write.
@@ -84,6 +84,15 @@ impl Version {
     #[inline]
     pub(crate) fn is_data_type(&self) -> bool {
         matches!(self.value, Value::DataType(_))
+    }
+
+    /// Estimates the memory that the value and the totals of removed counts take, in bytes.
+    pub fn memory_bytes(&self) -> u64 {
+        let value = match &self.value {
+            Value::DataType(value) => value.memory_bytes(),
+            value => value.bytes(),
+        };
+        value + self.removed.bytes()
     }
 
     /// Returns the highest counter of `actor` in the dot, the causal history and the data type's clock.
@@ -303,13 +312,9 @@ impl Siblings {
         Self(latest_of(self.0.iter()).cloned().into_iter().collect())
     }
 
-    /// Estimates the memory that the values take, in bytes.
+    /// Returns the total [memory](Version::memory_bytes) of the versions.
     pub fn memory_bytes(&self) -> u64 {
-        let bytes = |version: &Version| match &version.value {
-            Value::DataType(value) => value.memory_bytes(),
-            value => value.bytes(),
-        };
-        self.versions().iter().map(bytes).sum()
+        self.versions().iter().map(Version::memory_bytes).sum()
     }
 
     /// Returns the total size of the values, in bytes.

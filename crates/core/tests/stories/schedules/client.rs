@@ -7,7 +7,7 @@ use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::retry::{ATTEMPT_TIMEOUT, ATTEMPTS, FailureKind, NextAttempt, RetryPolicy};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::{Context, Siblings, Value};
-use cartwheel_core::{Answer, ClientError, ClientOp, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, Condition, ReadOptions, WriteOptions};
 
 use super::story::{Action, INCREMENTS, Story};
 
@@ -93,6 +93,7 @@ impl Client {
         let put = |value, ttl| {
             let options = WriteOptions {
                 ttl,
+                condition: matches!(self.action, Action::Create(_)).then_some(Condition::NoneMatch),
                 ..WriteOptions::default()
             };
             ClientOp::Put {
@@ -113,7 +114,9 @@ impl Client {
             self.action
         } {
             Action::Get => ClientOp::Get(ReadOptions::default()),
-            Action::Put(name) | Action::Replace(name) => put(Value::Data(name.into()), None),
+            Action::Put(name) | Action::Replace(name) | Action::Create(name) => {
+                put(Value::Data(name.into()), None)
+            }
             Action::PutFor(name, seconds) => put(Value::Data(name.into()), Some(seconds)),
             Action::Delete => put(Value::Tombstone, None),
             Action::Increment(name) => update(Op::Counter(name.parse().unwrap())),
@@ -154,6 +157,7 @@ impl Client {
     pub fn on_failure(&mut self, failure: &Failure, now: Instant) {
         let kind = match failure {
             Failure::NoResponse => FailureKind::NoResponse,
+            Failure::Error(ClientError::Unfit(_)) => FailureKind::Permanent,
             Failure::ConnectionBroken => FailureKind::MaybeExecuted,
             Failure::Error(ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. })
                 if !self.is_not_applied =>

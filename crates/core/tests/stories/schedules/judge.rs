@@ -16,6 +16,8 @@ pub enum Guarantee {
     Once,
     AllShown,
     Converged,
+    /// At most one conditional put succeeds. Without a fault, exactly one does, and no other is stored.
+    OneWinner,
     /// With one fault, every action succeeds if its client numbers its attempts.
     Available,
     Invariants,
@@ -59,7 +61,7 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
     let must_succeed = faults <= 1 && world.setting.story.retries == RetryPolicy::Numbered;
     if let Some(failed) = actors
         .iter()
-        .find(|client| must_succeed && client.succeeded_at.is_none())
+        .find(|client| must_succeed && client.succeeded_at.is_none() && !is_conditional(client))
     {
         found.push((
             Verdict::Broken(Guarantee::Available),
@@ -67,8 +69,25 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
         ));
     }
 
+    let rivals = Vec::from_iter(actors.iter().filter(|client| is_conditional(client)));
+    let winners = rivals
+        .iter()
+        .filter(|client| client.succeeded_at.is_some())
+        .count();
+    let stored = shown[0].map_or(0, Vec::len);
+    if winners > 1 || (faults == 0 && !rivals.is_empty() && (winners, stored) != (1, 1)) {
+        found.push((
+            Verdict::Broken(Guarantee::OneWinner),
+            format!("{winners} have won, and the key has {stored} values"),
+        ));
+    }
+
     check_reads(world, actors, &mut found);
     found.into_iter().min_by_key(|(verdict, _)| *verdict)
+}
+
+fn is_conditional(client: &Client) -> bool {
+    matches!(client.action, Action::Create(_))
 }
 
 /// Adds a verdict to `found` for each write of the `actors` that a read shows wrongly.

@@ -19,6 +19,8 @@ pub enum Action {
     /// A put without a context, and with a time to live in seconds.
     PutFor(&'static str, u32),
     Replace(&'static str),
+    /// A put on the condition that the key does not exist.
+    Create(&'static str),
     Delete,
     Increment(&'static str),
     Add(&'static str),
@@ -35,7 +37,7 @@ impl Action {
 
     pub fn written(self) -> Option<&'static str> {
         match self {
-            Self::Put(name) | Self::PutFor(name, _) | Self::Replace(name) => Some(name),
+            Self::Put(name) | Self::PutFor(name, _) | Self::Replace(name) | Self::Create(name) => Some(name),
             Self::Increment(name) | Self::Add(name) => Some(name),
             Self::Get | Self::Delete | Self::Remove(_) => None,
         }
@@ -48,6 +50,7 @@ impl fmt::Display for Action {
             Self::Get => write!(f, "get"),
             Self::Put(name) | Self::Replace(name) => write!(f, "put {name}"),
             Self::PutFor(name, seconds) => write!(f, "put {name} for {seconds} s"),
+            Self::Create(name) => write!(f, "create {name}"),
             Self::Delete => write!(f, "delete"),
             Self::Increment(name) | Self::Add(name) => write!(f, "add {name}"),
             Self::Remove(name) => write!(f, "remove {name}"),

@@ -269,6 +269,8 @@ impl World {
                 .filter(|_| !is_change)
                 .and_then(|read| read.counts.clone()),
             is_exact: true,
+            condition: None,
+            keeps_expiry: false,
         };
         let number = at as u64 + 1;
         let boot = self.nodes[at].boot + 1;

@@ -29,13 +29,6 @@ fn client_op(g: &mut Gen) -> ClientOp {
             bytes_max: any(g),
         });
     }
-    let condition = |g: &mut Gen| {
-        if any(g) {
-            Condition::NoneMatch
-        } else {
-            Condition::NotModified(context(g))
-        }
-    };
     let options = WriteOptions {
         w: any_quorum(g),
         pw: option(g, any_quorum),
@@ -47,7 +40,11 @@ fn client_op(g: &mut Gen) -> ClientOp {
         ttl: option(g, any),
         expires_at: None,
         read_counts: any::<bool>(g).then(|| super::datatype::removed_counts(g)),
+        is_ordered: any(g),
     };
+    if any(g) && any(g) {
+        return ClientOp::Touch(options);
+    }
     if any(g) {
         let Mutation { op, context } = mutation(g);
         return ClientOp::Update { op, context, options };
@@ -336,4 +333,12 @@ pub(super) fn boot(g: &mut Gen) -> Boot {
 fn index_terms(g: &mut Gen, ticket: Ticket) -> StorageCompletion {
     let terms = list(g, |g| Vec::<u8>::arbitrary(g).into());
     StorageCompletion::Terms { ticket, terms }
+}
+
+pub(super) fn condition(g: &mut Gen) -> Condition {
+    match any::<u8>(g) % 3 {
+        0 => Condition::NoneMatch,
+        1 => Condition::Exists,
+        _ => Condition::NotModified(context(g)),
+    }
 }

@@ -50,6 +50,7 @@ fn replica(g: &mut Gen) -> ReplicaMessage {
             hint_home: option(g, node),
             fence: u64::arbitrary(g),
             put_at: Option::arbitrary(g).map(cartwheel_core::time::WallTime),
+            is_conditional: any(g),
         },
         _ => {
             let result = if any(g) { Ok(()) } else { Err(replica_error(g)) };
@@ -156,6 +157,8 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             expiry: expiry(g),
             written_at: forwarded_time(g),
             read_counts: any::<bool>(g).then(|| super::datatype::removed_counts(g)),
+            condition: option(g, super::inputs::condition),
+            keeps_expiry: any(g),
         },
         0 => ForwardMessage::Request {
             op,
@@ -177,6 +180,8 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             expiry: expiry(g),
             written_at: forwarded_time(g),
             read_counts: any::<bool>(g).then(|| super::datatype::removed_counts(g)),
+            condition: option(g, super::inputs::condition),
+            keeps_expiry: any(g),
         },
         1 => ForwardMessage::Accepted { op },
         _ => {
@@ -265,6 +270,11 @@ fn membership(g: &mut Gen) -> MembershipMessage {
 
 pub(super) fn message(g: &mut Gen) -> Message {
     match below(g, 15) {
+        14 if any(g) => Message::Dots(DotsMessage::Recall {
+            op: OpId(number(g)),
+            key: key(g),
+            identity: request(g),
+        }),
         14 if any(g) => Message::Dots(DotsMessage::Ask {
             op: OpId(any(g)),
             key: key(g),

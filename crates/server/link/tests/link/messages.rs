@@ -46,6 +46,7 @@ fn write_of(op: u64, siblings: Siblings) -> Message {
         hint_home: None,
         fence: 0,
         put_at: None,
+        is_conditional: false,
     })
 }
 

@@ -132,6 +132,7 @@ impl ClientConnection {
             ClientOp::Get(_) => return self.read(step, began).await,
             ClientOp::Put { value, .. } => value.bytes(),
             ClientOp::Update { op, .. } => op.value_bytes(),
+            ClientOp::Touch(_) => 0,
             ClientOp::Merge { siblings, .. } => siblings.value_bytes(),
         };
 

@@ -55,6 +55,7 @@ impl Access {
                     .map_or(Scope::Any, |key| Scope::Bucket(Bucket::of(&key)));
                 Self { action, scope }
             }
+            Call::Touch(touch) => Self::to_bucket(Action::WriteObject, Bucket::of(&touch.key)),
             Call::Delete(delete) => Self::to_bucket(Action::DeleteObject, Bucket::of(&delete.key)),
             Call::DataType(call) => {
                 let action = match (call.is_change(), call.shows_value()) {
@@ -104,6 +105,7 @@ impl Access {
                 let action = either(shows, Action::WriteAndReadObject, Action::WriteObject);
                 bucket(action, req.bucket_type.as_deref(), &req.bucket)
             }
+            Request::Touch(req) => bucket(Action::WriteObject, req.bucket_type.as_deref(), &req.bucket),
             Request::Del(req) => bucket(Action::DeleteObject, req.bucket_type.as_deref(), &req.bucket),
 
             Request::DtFetch(req) => bucket(Action::ReadDataType, Some(&req.bucket_type), &req.bucket),

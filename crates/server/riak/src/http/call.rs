@@ -17,6 +17,7 @@ use super::query::Query;
 use super::refusal::Refusal;
 use super::resources::Resources;
 use super::route::Route;
+use super::touch::Touch;
 use crate::props::Owner;
 
 /// The cluster's settings that parsing and responding depend on.
@@ -46,6 +47,7 @@ pub enum Call {
     Get(Get),
     Put(Box<Put>),
     Delete(Delete),
+    Touch(Touch),
     DataType(DataType),
     Props(BucketProps),
     List(ListRequest),
@@ -109,6 +111,7 @@ impl Call {
                 Self::Put(Box::new(Put::parse(path, Some(key), head)?))
             }
             (Route::Object(path, key), &Method::DELETE) => Self::Delete(Delete::parse(&path, &key, head)?),
+            (Route::Touch(path, key), _) => Self::Touch(Touch::parse(&path, &key, head)?),
             (Route::Object(path, key), _) => Self::Get(Get::parse(&path, &key, head)?),
         })
     }

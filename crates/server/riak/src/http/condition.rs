@@ -1,11 +1,12 @@
 //! Evaluates the preconditions of a request, in the order of RFC 9110, section 13.2.2.
 //!
-//! To check the preconditions of a write or a delete, the node reads the key first, like Riak. **This is not
-//! atomic**: the preconditions of two concurrent requests can both hold.
+//! To check those of a write or a delete, the node reads the key first. The write then has the condition that the
+//! key is still like that, so that only one of several racing writes succeeds.
 
 use std::time::{Duration, SystemTime};
 
-use cartwheel_core::version::Siblings;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::{Context, Siblings};
 use cartwheel_core::{Answer, Condition};
 use http::header::{HeaderName, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 use http::{HeaderMap, StatusCode};
@@ -132,8 +133,8 @@ impl Preconditions {
         }
     }
 
-    /// Parses the preconditions of a write that is not a put. Only a put's coordinator checks
-    /// `X-Riak-If-Not-Modified`, so other writes reject it.
+    /// Parses the preconditions of a write that has no vclock to compare, and so rejects
+    /// `X-Riak-If-Not-Modified`.
     pub fn for_other_change(headers: &HeaderMap) -> Result<Self, Refusal> {
         if headers.contains_key(IF_NOT_MODIFIED) {
             return Err(Refusal::Condition {
@@ -182,6 +183,37 @@ impl Preconditions {
         })
     }
 
+    /// Returns the condition under which a write of `request` may follow the read that has `found` the key, or the
+    /// response if a precondition does not hold. `context` is the client's.
+    pub fn condition_after(
+        &self,
+        request: RequestId,
+        context: &Context,
+        found: &Answer,
+    ) -> Result<Condition, Box<Response>> {
+        // Only the core can tell whether an earlier attempt has won. The condition says what may be beside it.
+        let is_retry = found.siblings.by_request(request).is_some();
+        if !is_retry && let Some(response) = self.refusal(found) {
+            return Err(Box::new(response));
+        }
+
+        let is_any = |tags: &Option<EntityTags>| tags.as_ref().is_some_and(|tags| tags.has("*"));
+        Ok(if is_any(&self.matches) && self.none_match.is_none() {
+            Condition::Exists
+        } else if is_retry && !is_any(&self.none_match) {
+            Condition::NotModified(context.clone())
+        } else if is_retry || !found.siblings.is_found() {
+            Condition::NoneMatch
+        } else {
+            Condition::NotModified(found.context())
+        })
+    }
+
+    /// Returns whether the client has named the versions that it has read by their entity tag.
+    pub fn names_versions(&self) -> bool {
+        self.matches.as_ref().is_some_and(|tags| !tags.has("*"))
+    }
+
     /// Returns the response if a precondition does not hold for a key.
     pub fn refusal(&self, found: &Answer) -> Option<Response> {
         let etag = etag_of(&found.siblings);
@@ -225,12 +257,30 @@ fn etag_of(siblings: &Siblings) -> Option<String> {
     })
 }
 
-/// Parses the condition that the coordinator of a put checks. It checks `If-None-Match: *` a second time,
-/// directly before the write. This is not atomic either.
-pub(super) fn for_put(headers: &HeaderMap) -> Result<Option<Condition>, Refusal> {
-    let must_be_new = EntityTags::parse(headers, &IF_NONE_MATCH).is_some_and(|tags| tags.has("*"));
-    let not_modified = fields::context(headers, IF_NOT_MODIFIED)?.map(Condition::NotModified);
-    Ok(not_modified.or(must_be_new.then_some(Condition::NoneMatch)))
+/// Fails if a request that could not honour a condition has one.
+pub(super) fn refuse_all(headers: &HeaderMap) -> Result<(), Refusal> {
+    let names = [
+        "If-Match",
+        "If-None-Match",
+        "If-Unmodified-Since",
+        IF_NOT_MODIFIED,
+    ];
+    match names.into_iter().find(|name| headers.contains_key(*name)) {
+        Some(header) => Err(Refusal::Condition { header }),
+        None => Ok(()),
+    }
+}
+
+/// Parses `X-Riak-If-Not-Modified`, which needs no read before the write.
+pub(super) fn not_modified(headers: &HeaderMap) -> Result<Option<Condition>, Refusal> {
+    Ok(fields::context(headers, IF_NOT_MODIFIED)?.map(Condition::NotModified))
+}
+
+/// Returns the response to a write whose preconditions have stopped holding since the read.
+pub(super) fn overtaken() -> Response {
+    response::vary_encoding(response::refused(&Refusal::Precondition(
+        StatusCode::PRECONDITION_FAILED,
+    )))
 }
 
 #[cfg(test)]

@@ -11,13 +11,13 @@ use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::datatype::{self, Kind, Op, State};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, Condition, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::encode_context;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::{Method, StatusCode};
 
 use super::call::{Head, attempt};
-use super::condition::Preconditions;
+use super::condition::{self, Preconditions};
 use super::fields::is_json;
 use super::refusal::Refusal;
 use super::response::{self, Response, set, with};
@@ -133,17 +133,18 @@ impl DataType {
         self.precondition_read.map(ClientOp::Get)
     }
 
-    /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier
-    /// attempt of the same `request` has already changed the key, the preconditions are considered to hold.
-    pub(crate) fn check_preconditions(
+    /// Returns the condition of the update that follows the read, or the final response if a precondition does not
+    /// hold or the read has failed.
+    pub(crate) fn condition_after(
         &self,
         request: RequestId,
         found: &Result<Answer, ClientError>,
-    ) -> Option<Response> {
+    ) -> Result<Condition, Box<Response>> {
         match found {
-            Ok(found) if found.siblings.by_request(request).is_some() => None,
-            Ok(found) => self.preconditions.refusal(found),
-            Err(error) => Some(response::failed(error)),
+            Ok(found) => self
+                .preconditions
+                .condition_after(request, &Context::EMPTY, found),
+            Err(error) => Err(Box::new(response::failed(error))),
         }
     }
 
@@ -254,6 +255,7 @@ impl DataType {
             (Err(ClientError::Invalid(cartwheel_core::InvalidRequest::OneValue)), _) => {
                 wrong_type(StatusCode::FORBIDDEN, "Bucket must be allow_mult=true\n")
             }
+            (Err(ClientError::Unfit(_)), _) => condition::overtaken(),
             (Err(error), Api::Counter) => response::failed(error),
             (Err(error), Api::Typed) => response::vary_encoding(response::failed(error)),
         }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, Condition, Key, ReadOptions, WriteOptions};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 
 use super::call::{Head, attempt};
-use super::condition::Preconditions;
+use super::condition::{self, Preconditions};
 use super::fields;
 use super::refusal::Refusal;
 use super::response::{self, Response, with};
@@ -31,10 +31,11 @@ pub struct Delete {
 
 impl Delete {
     pub(super) fn parse(path: &BucketPath, key: &[u8], head: &Head) -> Result<Self, Refusal> {
-        let preconditions = Preconditions::for_other_change(head.headers)?;
+        let preconditions = Preconditions::for_write(head.headers);
         let key = path.key(key)?;
         let context = fields::context(head.headers, fields::VCLOCK)?;
-        let (read, write) = head.query.delete_options()?;
+        let (read, mut write) = head.query.delete_options()?;
+        write.condition = condition::not_modified(head.headers)?;
         let attempt = if context.is_some() {
             attempt(head.headers)?
         } else {
@@ -76,19 +77,23 @@ impl Delete {
         request: RequestId,
         result: &Result<Answer, ClientError>,
     ) -> Result<ClientOp, Box<Response>> {
-        let write = |answer: &Answer| match &self.context {
-            Some(context) => self.write_op(context.clone()),
-            None => answer.delete(self.write.clone()),
-        };
         let response = match result {
-            Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(write(answer)),
             // Preconditions are ignored for a request that would fail without them.
-            Ok(answer) if self.context.is_none() && !answer.siblings.is_found() => {
-                response::not_found(answer)
+            Ok(found)
+                if self.context.is_none()
+                    && !found.siblings.is_found()
+                    && found.siblings.by_request(request).is_none() =>
+            {
+                response::not_found(found)
             }
-            Ok(answer) => match self.preconditions.refusal(answer) {
-                Some(failed) => failed,
-                None => return Ok(write(answer)),
+            Ok(found) => match self.options_after(request, found) {
+                Ok(options) => {
+                    return Ok(match self.context.clone() {
+                        Some(context) => tombstone(context, options),
+                        None => found.delete(options),
+                    });
+                }
+                Err(failed) => *failed,
             },
             Err(ClientError::NoType) => response::no_type(&self.key),
             Err(error) => response::failed(error),
@@ -96,15 +101,31 @@ impl Delete {
         Err(Box::new(response::vary_encoding(response)))
     }
 
-    pub fn write_op(&self, context: Context) -> ClientOp {
-        ClientOp::Put {
-            context,
-            value: Value::Tombstone,
-            options: self.write.clone(),
+    fn options_after(&self, request: RequestId, found: &Answer) -> Result<WriteOptions, Box<Response>> {
+        let mut options = self.write.clone();
+        if self.is_conditional() {
+            let context = self.context.clone().unwrap_or_default();
+            let condition = match self.preconditions.condition_after(request, &context, found)? {
+                // Two deletes of one value must not both succeed because another has been written meanwhile.
+                Condition::Exists if found.siblings.by_request(request).is_none() => {
+                    Condition::NotModified(found.context())
+                }
+                Condition::Exists => Condition::NotModified(context),
+                condition => condition,
+            };
+            options.condition.get_or_insert(condition);
         }
+        Ok(options)
+    }
+
+    pub fn write_op(&self, context: Context) -> ClientOp {
+        tombstone(context, self.write.clone())
     }
 
     pub fn render(&self, result: &Result<Answer, ClientError>) -> Response {
+        if matches!(result, Err(ClientError::Unfit(_))) && self.write.condition.is_none() {
+            return condition::overtaken();
+        }
         response::vary_encoding(match result {
             Ok(_) => with(
                 response::empty(StatusCode::NO_CONTENT),
@@ -114,5 +135,13 @@ impl Delete {
             Err(ClientError::NoType) => response::no_type(&self.key),
             Err(error) => response::failed(error),
         })
+    }
+}
+
+fn tombstone(context: Context, options: WriteOptions) -> ClientOp {
+    ClientOp::Put {
+        context,
+        value: Value::Tombstone,
+        options,
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::version::Context;
+use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
 use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, LOCATION};
@@ -46,7 +46,7 @@ impl Put {
         }
 
         let options = WriteOptions {
-            condition: condition::for_put(head.headers)?,
+            condition: condition::not_modified(head.headers)?,
             ..head.query.write_options()?
         };
         let key = key.map(|key| path.key(&key)).transpose()?;
@@ -101,21 +101,41 @@ impl Put {
         (!self.preconditions.is_empty()).then(|| ClientOp::Get(self.read))
     }
 
-    /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier
-    /// attempt of the same `request` has already changed the key, the preconditions are considered to hold.
-    pub fn check_preconditions(
+    /// Returns the write that follows the read, or the final response if a precondition does not hold or the read
+    /// has failed.
+    pub fn op_after(
         &self,
         request: RequestId,
+        key: &Key,
+        body: Bytes,
         found: &Result<Answer, ClientError>,
-    ) -> Option<Response> {
-        let response = match found {
-            Ok(found) if found.siblings.by_request(request).is_some() => return None,
-            Ok(found) => self.preconditions.refusal(found)?,
-            // The write will fail with the same error.
-            Err(ClientError::NoType) => return None,
-            Err(error) => response::failed(error),
+    ) -> Result<ClientOp, Box<Response>> {
+        let mut op = self.op(body);
+        let ClientOp::Put {
+            context,
+            value,
+            options,
+        } = &mut op
+        else {
+            return Ok(op);
         };
-        Some(response::vary_encoding(response))
+        let found = match found {
+            Ok(found) => found,
+            Err(error) => return Err(Box::new(self.render_failure(key, error))),
+        };
+        let condition = self.preconditions.condition_after(request, context, found);
+        let condition = condition.map_err(|response| Box::new(response::vary_encoding(*response)))?;
+        options.condition.get_or_insert(condition);
+
+        // The conditions hold because of the tombstones or the tagged versions that were read, so the write replaces
+        // them. That is, unless they are or have replaced an earlier attempt of it.
+        let is_retry = found.siblings.by_request(request).is_some()
+            || matches!(value, Value::Data(data) if found.context().has_receipt_of(request, data));
+        let has_read_all = !found.siblings.is_found() || self.preconditions.names_versions();
+        if *context == Context::EMPTY && has_read_all && !is_retry {
+            *context = found.context();
+        }
+        Ok(op)
     }
 
     pub fn op(&self, body: Bytes) -> ClientOp {
@@ -136,8 +156,15 @@ impl Put {
             Ok(answer) => self
                 .render_written(key, answer)
                 .unwrap_or_else(|error| object::undecodable(&error)),
-            Err(ClientError::NoType) => response::no_type(key),
-            Err(error) => response::vary_encoding(response::failed(error)),
+            Err(error) => self.render_failure(key, error),
+        }
+    }
+
+    fn render_failure(&self, key: &Key, error: &ClientError) -> Response {
+        match error {
+            ClientError::NoType => response::no_type(key),
+            ClientError::Unfit(_) if self.options.condition.is_none() => condition::overtaken(),
+            error => response::vary_encoding(response::failed(error)),
         }
     }
 

@@ -112,6 +112,7 @@ impl<'a> Query<'a> {
             ttl: self.ttl()?,
             expires_at: None,
             read_counts: None,
+            is_ordered: false,
         })
     }
 

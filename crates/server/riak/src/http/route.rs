@@ -17,6 +17,7 @@ pub(super) enum Route {
     /// A bucket at its legacy path: its properties, its keys, or a new key.
     OldBucket(BucketPath),
     Object(BucketPath, Vec<u8>),
+    Touch(BucketPath, Vec<u8>),
     /// The key is `None` if the node generates it.
     DataType(BucketPath, Option<Vec<u8>>),
     /// One of Riak's legacy counters.
@@ -91,6 +92,7 @@ impl Route {
     fn in_bucket(path: BucketPath, rest: &[&str]) -> Result<Self, Refusal> {
         match rest {
             ["props"] => Ok(Self::Props(path)),
+            ["keys", key, "touch"] => Ok(Self::Touch(path, name(key)?)),
             ["keys", rest @ ..] => Self::in_keys(path, rest),
             ["index", field, values @ ..] => {
                 let field = name(field)?;
@@ -132,6 +134,7 @@ impl Route {
             Self::Props(_) => "HEAD, GET, PUT, DELETE",
             Self::TypeProps(_) => "HEAD, GET, PUT",
             Self::Object(..) => "HEAD, GET, POST, PUT, DELETE",
+            Self::Touch(..) => "POST",
         }
     }
 

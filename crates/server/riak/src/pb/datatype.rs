@@ -139,6 +139,7 @@ impl DtUpdate {
                 ttl: request.ttl,
                 expires_at: None,
                 read_counts: None,
+                is_ordered: false,
             },
             timeout: timeout(non_zero(request.timeout))?,
             returns_value: request.return_body == Some(true),

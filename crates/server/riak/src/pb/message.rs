@@ -54,5 +54,6 @@ coded! {
     DtFetchResp = code::DT_FETCH_RESP,
     DtUpdateReq = code::DT_UPDATE_REQ,
     DtUpdateResp = code::DT_UPDATE_RESP,
+    TouchReq = code::TOUCH_REQ,
     RpbAuthReq = code::AUTH_REQ,
 }

@@ -61,6 +61,7 @@ impl Put {
             ttl: request.ttl,
             expires_at: None,
             read_counts: None,
+            is_ordered: false,
         };
 
         let bucket = names::bucket_of(bucket_type, &request.bucket);

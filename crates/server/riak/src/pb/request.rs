@@ -9,7 +9,7 @@ use super::message::{
     DtFetchReq, DtUpdateReq, RpbAuthReq, RpbCounterGetReq, RpbCounterUpdateReq, RpbCoverageReq, RpbDelReq,
     RpbGetBucketKeyPreflistReq, RpbGetBucketReq, RpbGetBucketTypeReq, RpbGetReq, RpbIndexReq,
     RpbListBucketsReq, RpbListKeysReq, RpbMapRedReq, RpbPutReq, RpbResetBucketReq, RpbSetBucketReq,
-    RpbSetBucketTypeReq, RpbSetClientIdReq,
+    RpbSetBucketTypeReq, RpbSetClientIdReq, TouchReq,
 };
 use super::refusal::Refusal;
 
@@ -22,6 +22,7 @@ pub enum Request {
     Get(RpbGetReq),
     Put(Box<RpbPutReq>),
     Del(RpbDelReq),
+    Touch(TouchReq),
     ListBuckets(RpbListBucketsReq),
     ListKeys(RpbListKeysReq),
     GetBucket(RpbGetBucketReq),
@@ -50,6 +51,7 @@ impl Request {
             code::GET_SERVER_INFO_REQ => Self::GetServerInfo,
             code::GET_REQ => Self::Get(message(code, body)?),
             code::PUT_REQ => Self::Put(message(code, body)?),
+            code::TOUCH_REQ => Self::Touch(message(code, body)?),
             code::DEL_REQ => Self::Del(message(code, body)?),
             code::LIST_BUCKETS_REQ => Self::ListBuckets(message(code, body)?),
             code::LIST_KEYS_REQ => Self::ListKeys(message(code, body)?),

@@ -6,13 +6,12 @@ use bytes::Bytes;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp};
 use http::HeaderName;
 
 pub use self::listing::ListingCall;
 use super::{Failure, Node, Reply, Step, read, read_for_delete, update};
-use crate::http::{BucketProps, DataType, Delete, Get, PropsVerb, Put, Refusal, Response, refused};
+use crate::http::{BucketProps, DataType, Delete, Get, PropsVerb, Put, Refusal, Response, Touch, refused};
 use crate::props::Owner;
 use crate::props::ignored::with_warning;
 
@@ -68,27 +67,17 @@ pub async fn get(node: &impl Node, id: RequestId, get: &Get) -> Response {
 
 pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Result<Response, Box<Response>> {
     let key = put.key(id).map_err(|refusal| boxed_response(&refusal))?;
-    let mut op = put.op(body);
-
-    if let Some(read) = put.read_op() {
-        let read = Step::new(id, &key, read, put.timeout)
-            .part_of_write()
-            .without_sloppy_read();
-        let found = Outcome::of(read.run(node).await);
-        if let Some(response) = put.check_preconditions(id, &found.result) {
-            return Ok(found.mark(response));
+    let op = match put.read_op() {
+        Some(read) => {
+            let read = Step::new(id, &key, read, put.timeout)
+                .part_of_write()
+                .without_sloppy_read();
+            let found = Outcome::of(read.run(node).await);
+            put.op_after(id, &key, body, &found.result)
+                .map_err(|response| found.mark(*response))?
         }
-
-        if let (Ok(found), ClientOp::Put { context, value, .. }) = (&found.result, &mut op)
-            && *context == Context::default()
-            && !found.siblings.is_found()
-            && !matches!(value, Value::Data(data) if found.context().has_receipt_of(id, data))
-        {
-            // The conditions hold because of the tombstones that were read, so the write must replace them
-            // rather than become their sibling. That is, unless they have deleted an earlier attempt of it.
-            *context = found.context();
-        }
-    }
+        None => put.op(body),
+    };
 
     let write = Step::new(id, &key, op, put.timeout)
         .after_attempts(put.attempt)
@@ -119,6 +108,15 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
     Ok(written.mark(delete.render(&written.result)))
 }
 
+pub async fn touch(node: &impl Node, id: RequestId, touch: &Touch) -> Response {
+    let renewed = Outcome::of(
+        Step::new(id, &touch.key, touch.op(), touch.timeout)
+            .run(node)
+            .await,
+    );
+    renewed.mark(touch.render(&renewed.result))
+}
+
 /// Reads the bucket's properties first, because they determine the data type. Awaits `body` only for an
 /// update that the bucket allows, and holds on to it until the update completes.
 pub async fn data_type<B: AsRef<Bytes>>(
@@ -139,7 +137,7 @@ pub async fn data_type<B: AsRef<Bytes>>(
     } else {
         None
     };
-    let op = call.op(
+    let mut op = call.op(
         &bucket_data_type,
         body.as_ref().map_or(&Bytes::new(), AsRef::as_ref),
     )?;
@@ -155,8 +153,9 @@ pub async fn data_type<B: AsRef<Bytes>>(
             .part_of_write()
             .without_sloppy_read();
         let found = Outcome::of(read.run(node).await);
-        if let Some(response) = call.check_preconditions(id, &found.result) {
-            return Ok(found.mark(response));
+        let condition = call.condition_after(id, &found.result);
+        if let ClientOp::Update { options, .. } = &mut op {
+            options.condition = Some(condition.map_err(|response| found.mark(*response))?);
         }
     }
 

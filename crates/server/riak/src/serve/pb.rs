@@ -16,9 +16,11 @@ use crate::limits::{EXPIRES_AT_ALLOWED, UNSTREAMED_BYTES_MAX, is_in_microseconds
 use crate::pb::message::{
     DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbBucketProps, RpbCounterGetReq, RpbCounterGetResp,
     RpbCounterUpdateReq, RpbCounterUpdateResp, RpbDelReq, RpbGetBucketResp, RpbGetReq, RpbGetResp, RpbPutReq,
-    RpbPutResp,
+    RpbPutResp, TouchReq,
 };
-use crate::pb::{Delete, DtFetch, DtUpdate, Get, LegacyCounter, Put, Refusal, kind_of, props, request_id};
+use crate::pb::{
+    Delete, DtFetch, DtUpdate, Get, LegacyCounter, Put, Refusal, Touch, kind_of, props, request_id,
+};
 use crate::props::Owner;
 
 pub async fn get(node: &impl Node, request: &RpbGetReq) -> Result<RpbGetResp, Refusal> {
@@ -53,6 +55,14 @@ pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Ref
         .expiring_at(expires_at_us);
     let answer = write.run(node).await?;
     put.answer(&key, &answer)
+}
+
+pub async fn touch(node: &impl Node, request: &TouchReq) -> Result<(), Refusal> {
+    let Touch { key, op, timeout } = Touch::new(request, node.defaults())?;
+    Step::new(node.new_request_id(), &key, op, timeout)
+        .run(node)
+        .await?;
+    Ok(())
 }
 
 pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal> {

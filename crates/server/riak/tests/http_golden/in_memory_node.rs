@@ -109,15 +109,18 @@ impl InMemoryNode {
             Ok(Call::Get(get)) => get.render(&self.run(&get.key, get.op())),
             Ok(Call::Put(put)) => {
                 let key = put.key(RequestId(u128::from(self.writes))).expect("short names");
-                if let Some(read) = put.read_op()
-                    && let Some(response) =
-                        put.check_preconditions(self.next_request(), &self.run(&key, read))
-                {
-                    return response;
-                }
-                let result = self.run(&key, put.op(Bytes::copy_from_slice(body.as_bytes())));
+                let body = Bytes::copy_from_slice(body.as_bytes());
+                let op = match put.read_op() {
+                    Some(read) => put.op_after(self.next_request(), &key, body, &self.run(&key, read)),
+                    None => Ok(put.op(body)),
+                };
+                let result = match op {
+                    Ok(op) => self.run(&key, op),
+                    Err(response) => return *response,
+                };
                 put.render(&key, &result)
             }
+            Ok(Call::Touch(_)) => unreachable!("Riak has no touch"),
             Ok(Call::Props(call)) => self.props(&call, body),
             Ok(Call::DataType(call)) => self.data_type(&call, body),
             Ok(Call::Delete(delete)) => {
@@ -271,8 +274,10 @@ impl InMemoryNode {
             options,
         } = op
         {
-            let read = Answer::new(siblings, Policy::KeepSiblings, None, vec![]);
-            if let Some(unfit) = options.condition.and_then(|condition| condition.unmet(&read)) {
+            let unmet = |condition: cartwheel_core::Condition| {
+                condition.unmet(siblings, Policy::KeepSiblings, WallTime(0))
+            };
+            if let Some(unfit) = options.condition.and_then(unmet) {
                 return Err(ClientError::Unfit(unfit));
             }
             self.writes += 1;
@@ -322,6 +327,8 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         }),
         earlier_dot: None,
         // The store id differs from that of plain writes, so the dots of both kinds of writes never collide.

@@ -25,8 +25,6 @@ const LARGE_BYTES_MAX: u64 = 96 << 20;
 const RECORD_BYTES: u64 = 512;
 /// The approximate size of a version without its value.
 const VERSION_BYTES: u64 = 256;
-/// A data type's memory usage relative to the size of its parts, each of which has its own versions.
-const DATA_TYPE_FACTOR: u64 = 8;
 /// Written records with larger plain values are not copied into the cache. They are cached on their next read.
 const COPIED_BYTES_MAX: u64 = 16 << 10;
 
@@ -53,18 +51,11 @@ struct Weight;
 
 impl Weighter<Key, Record> for Weight {
     fn weight(&self, key: &Key, record: &Record) -> u64 {
-        let value = |version: &Version| match &version.value {
-            // The allocator rounds sizes up.
-            Value::Data(data) => data.len() as u64 * 5 / 4,
-            Value::Tombstone => 0,
-            Value::DataType(value) if value.is_large() => value.memory_bytes(),
-            Value::DataType(value) => {
-                value.value_bytes() * DATA_TYPE_FACTOR + value.request_log().memory_bytes()
-            }
-        };
-
+        // The allocator rounds sizes up.
         let versions = record.siblings.versions().iter();
-        let bytes: u64 = versions.map(|version| VERSION_BYTES + value(version)).sum();
+        let bytes: u64 = versions
+            .map(|version| VERSION_BYTES + version.memory_bytes() * 5 / 4)
+            .sum();
         RECORD_BYTES + (key.bucket().len() + key.key().len()) as u64 + bytes
     }
 }

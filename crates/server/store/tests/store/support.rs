@@ -93,6 +93,8 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         }),
         earlier_dot: None,
         new_actor: Actor {

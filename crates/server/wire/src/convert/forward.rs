@@ -41,6 +41,8 @@ impl From<&ForwardMessage> for proto::Forward {
                 time_left,
                 expiry,
                 read_counts,
+                condition,
+                keeps_expiry,
             }
             | ForwardMessage::Offer {
                 op,
@@ -53,6 +55,8 @@ impl From<&ForwardMessage> for proto::Forward {
                 time_left,
                 expiry,
                 read_counts,
+                condition,
+                keeps_expiry,
             } => {
                 let (request_high, request_low) = to_halves(request.0);
                 let Needs {
@@ -74,9 +78,14 @@ impl From<&ForwardMessage> for proto::Forward {
                     time_left_ns: to_nanos(*time_left),
                     expiry: encode_expiry(*expiry),
                     read_counts: read_counts.as_ref().map(Into::into),
+                    condition: condition.as_ref().map(Into::into),
+                    keeps_expiry: *keeps_expiry,
                     is_offer: matches!(message, ForwardMessage::Offer { .. }),
                 };
-                (op, Body::Request(put))
+                match condition {
+                    Some(_) => (op, Body::ConditionalRequest(put)),
+                    None => (op, Body::Request(put)),
+                }
             }
             ForwardMessage::Ready { op, ticket } => (op, Body::Ready(ticket.0)),
             ForwardMessage::Withdraw { op, ticket } => (op, Body::Withdraw(ticket.0)),
@@ -116,7 +125,7 @@ impl TryFrom<proto::Forward> for ForwardMessage {
     fn try_from(proto::Forward { op, body }: proto::Forward) -> Result<Self> {
         let op = OpId(op);
         Ok(match choice("forward.body", body)? {
-            Body::Request(put) => decode_put(op, put)?,
+            Body::Request(put) | Body::ConditionalRequest(put) => decode_put(op, put)?,
             Body::Ready(ticket) => Self::Ready {
                 op,
                 ticket: OpId(ticket),
@@ -165,6 +174,8 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
         expiry,
         is_offer,
         read_counts,
+        condition,
+        keeps_expiry,
     } = put;
 
     let request = RequestId(from_halves(request_high, request_low));
@@ -180,6 +191,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
     let time_left = Duration::from_nanos(time_left_ns);
     let expiry = decode_expiry(expiry);
     let read_counts = optional(read_counts)?;
+    let condition = optional(condition)?;
 
     Ok(if is_offer {
         ForwardMessage::Offer {
@@ -193,6 +205,8 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
             time_left,
             expiry,
             read_counts,
+            condition,
+            keeps_expiry,
         }
     } else {
         ForwardMessage::Request {
@@ -206,6 +220,8 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
             time_left,
             expiry,
             read_counts,
+            condition,
+            keeps_expiry,
         }
     })
 }
@@ -295,6 +311,8 @@ impl From<&ClientError> for proto::ClientError {
                 })
             }
             ClientError::Invalid(InvalidRequest::OneValue) => Kind::OneValue(()),
+            ClientError::Invalid(InvalidRequest::NoTtl) => Kind::NoTtl(()),
+            ClientError::Invalid(InvalidRequest::OldMembers) => Kind::OldMembers(()),
             ClientError::Overloaded { limit, cause } => {
                 overload_cause = to_code(OVERLOAD_CAUSES, cause);
                 Kind::Overloaded(limit)
@@ -370,6 +388,8 @@ impl TryFrom<proto::ClientError> for ClientError {
                     n: narrow("n", n)?,
                 })
             }
+            Kind::NoTtl(()) => Self::Invalid(InvalidRequest::NoTtl),
+            Kind::OldMembers(()) => Self::Invalid(InvalidRequest::OldMembers),
             Kind::OneValue(()) => Self::Invalid(InvalidRequest::OneValue),
             Kind::Overloaded(limit) => Self::Overloaded {
                 limit,

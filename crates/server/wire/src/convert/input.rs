@@ -191,6 +191,7 @@ impl From<&ClientOp> for Op {
                     options: Some(options.into()),
                 })
             }
+            ClientOp::Touch(options) => Self::Touch(options.into()),
             ClientOp::Merge { siblings, options } => Self::Merge(proto::Merge {
                 siblings: Some(encode_siblings(siblings)),
                 options: Some(options.into()),
@@ -230,6 +231,7 @@ impl TryFrom<Op> for ClientOp {
                 let Mutation { op, context } = required("update.mutation", mutation)?;
                 Self::Update { op, context, options }
             }
+            Op::Touch(options) => Self::Touch(options.try_into()?),
             Op::Merge(proto::Merge { siblings, options }) => Self::Merge {
                 siblings: required_siblings("merge.siblings", siblings)?,
                 options: required("merge.options", options)?,
@@ -308,6 +310,7 @@ impl From<&WriteOptions> for proto::Put {
             // The context of the put records this.
             expires_at: _,
             read_counts,
+            is_ordered,
         } = options;
 
         Self {
@@ -322,6 +325,7 @@ impl From<&WriteOptions> for proto::Put {
             condition: condition.as_ref().map(Into::into),
             ttl: *ttl,
             read_counts: read_counts.as_ref().map(Into::into),
+            is_ordered: *is_ordered,
         }
     }
 }
@@ -341,6 +345,7 @@ impl TryFrom<proto::Put> for WriteOptions {
             condition,
             ttl,
             read_counts,
+            is_ordered,
         } = put;
 
         Ok(Self {
@@ -354,6 +359,7 @@ impl TryFrom<proto::Put> for WriteOptions {
             ttl,
             expires_at: None,
             read_counts: optional(read_counts)?,
+            is_ordered,
         })
     }
 }
@@ -363,6 +369,7 @@ impl From<&Condition> for proto::Condition {
         let kind = match condition {
             Condition::NoneMatch => condition::Kind::NoneMatch(()),
             Condition::NotModified(seen) => condition::Kind::NotModified(seen.into()),
+            Condition::Exists => condition::Kind::Exists(()),
         };
         Self { kind: Some(kind) }
     }
@@ -374,6 +381,7 @@ impl TryFrom<proto::Condition> for Condition {
         Ok(match choice("condition.kind", kind)? {
             condition::Kind::NoneMatch(()) => Self::NoneMatch,
             condition::Kind::NotModified(seen) => Self::NotModified(seen.try_into()?),
+            condition::Kind::Exists(()) => Self::Exists,
         })
     }
 }

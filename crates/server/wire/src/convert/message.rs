@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
-use cartwheel_core::id::{NodeId, OpId, StoreId};
+use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
     AntiEntropyMessage, DotsMessage, LinkMessage, LivenessMessage, MembershipMessage, ReapMessage, Receipt,
@@ -58,6 +58,18 @@ impl From<&DotsMessage> for proto::CopyCheck {
 
         let (op, body) = match message {
             DotsMessage::Ask { op, key, .. } => (op, Body::Ask(key.into())),
+            DotsMessage::Recall { op, key, identity } => {
+                let (identity_high, identity_low) = to_halves(identity.0);
+                let key = Some(key.into());
+                (
+                    op,
+                    Body::Recall(proto::Recall {
+                        key,
+                        identity_high,
+                        identity_low,
+                    }),
+                )
+            }
             DotsMessage::Reply { op, dots: Some(dots) } => (op, Body::Held(dots.into())),
             DotsMessage::Reply { op, dots: None } => (op, Body::Unknown(())),
         };
@@ -80,6 +92,15 @@ impl TryFrom<proto::CopyCheck> for DotsMessage {
                 op,
                 key: key.try_into()?,
                 is_durable,
+            },
+            Body::Recall(proto::Recall {
+                key,
+                identity_high,
+                identity_low,
+            }) => Self::Recall {
+                op,
+                key: required("recall.key", key)?,
+                identity: RequestId(from_halves(identity_high, identity_low)),
             },
             Body::Held(dots) => Self::Reply {
                 op,

@@ -80,6 +80,7 @@ fn put_body(out: &mut impl Buffer, message: &ReplicaMessage, versions: &[Version
             hint_home,
             fence,
             put_at,
+            is_conditional,
         } => put_nested(out, tags::REPLICA_WRITE, plain_bytes(versions), |out| {
             put_nested(out, tags::WRITE_KEY, 0, |out| put_key(out, key));
             put_versions(out, tags::WRITE_SIBLINGS, versions);
@@ -90,6 +91,7 @@ fn put_body(out: &mut impl Buffer, message: &ReplicaMessage, versions: &[Version
             if let Some(time) = put_at {
                 fixed64::encode(tags::WRITE_PUT_AT, &time.0, out);
             }
+            put_uint(out, tags::WRITE_IS_CONDITIONAL, u64::from(*is_conditional));
         }),
         ReplicaMessage::Confirm { op: _, key, digest } => {
             let named = proto::NamedKey::from(&(key.clone(), *digest));
@@ -204,6 +206,7 @@ fn read_write(op: OpId, mut fields: Fields) -> Result<ReplicaMessage> {
     let mut hint_home = None;
     let mut fence = 0;
     let mut put_at = None;
+    let mut is_conditional = false;
     while let Some(tag) = fields.next_tag()? {
         match tag {
             tags::WRITE_KEY => key = Some(read_key(fields.nested()?)?.0),
@@ -211,6 +214,7 @@ fn read_write(op: OpId, mut fields: Fields) -> Result<ReplicaMessage> {
             tags::WRITE_HINT => hint_home = Some(NodeId(fields.fixed()?)),
             tags::WRITE_FENCE => fence = fields.uint()?,
             tags::WRITE_PUT_AT => put_at = Some(WallTime(fields.fixed()?)),
+            tags::WRITE_IS_CONDITIONAL => is_conditional = fields.uint()? != 0,
             _ => fields.skip(tag)?,
         }
     }
@@ -222,6 +226,7 @@ fn read_write(op: OpId, mut fields: Fields) -> Result<ReplicaMessage> {
         hint_home,
         fence,
         put_at,
+        is_conditional,
     })
 }
 

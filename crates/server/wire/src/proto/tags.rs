@@ -61,6 +61,7 @@ pub const WRITE_SIBLINGS: u32 = 2;
 pub const WRITE_HINT: u32 = 3;
 pub const WRITE_FENCE: u32 = 4;
 pub const WRITE_PUT_AT: u32 = 5;
+pub const WRITE_IS_CONDITIONAL: u32 = 6;
 pub const WRITE_REPLY_HELD: u32 = 1;
 pub const WRITE_REPLY_ERROR: u32 = 2;
 pub const WRITE_REPLY_FENCED: u32 = 3;

@@ -78,6 +78,7 @@ fn message(record: &Record) -> Message {
         hint_home: None,
         fence: 0,
         put_at: None,
+        is_conditional: false,
     })
 }
 
@@ -234,6 +235,8 @@ fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
         expiry_cutoff: None,
         read_counts: None,
         is_exact: false,
+        condition: None,
+        keeps_expiry: false,
     };
     let update = Update::Coordinate {
         write: Arc::new(write),

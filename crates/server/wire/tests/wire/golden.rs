@@ -196,6 +196,7 @@ fn replica_messages() {
         hint_home: Some(NodeId(9)),
         fence: 0,
         put_at: None,
+        is_conditional: false,
     };
     assert_message(
         Message::Replica(write),
@@ -268,6 +269,8 @@ fn handshake_of_a_forward() {
         expiry: Expiry::NEVER,
         written_at: WallTime(0),
         read_counts: None,
+        condition: None,
+        keeps_expiry: false,
     };
     for (message, bytes) in [
         (
@@ -325,6 +328,8 @@ fn forward_messages() {
         expiry: Expiry::NEVER,
         written_at: WallTime(0),
         read_counts: None,
+        condition: None,
+        keeps_expiry: false,
     };
     assert_message(
         Message::Forward(request),

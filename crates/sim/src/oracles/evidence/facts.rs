@@ -43,6 +43,8 @@ pub enum KeyFact {
     NewCopy(NodeIndex),
     /// A record exceeded the limits of the scenario's disks.
     TooLarge,
+    /// A home had a version that a conditional write had not seen, or a write that had seen it.
+    Contested,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -93,6 +93,8 @@ mod tests {
                 time_left: Duration::from_secs(1),
                 expiry: Expiry::NEVER,
                 read_counts: None,
+                condition: None,
+                keeps_expiry: false,
             };
             forwards.on_sent(10, ends, &offer);
         }

@@ -199,6 +199,7 @@ mod tests {
             hint_home: None,
             fence: 0,
             put_at: None,
+            is_conditional: false,
         }
     }
 

@@ -233,6 +233,7 @@ mod tests {
                 hint_home: None,
                 fence: 0,
                 put_at: None,
+                is_conditional: false,
             });
             disks.on_input(
                 NodeId(1),

@@ -36,6 +36,7 @@ impl LinkOracle {
             free_ns: 0,
             delays: Peaks::default(),
             released_ns: 0,
+            may_be_resending: false,
             blocked_until_ns: u64::MAX,
             background_reads: Vec::new(),
         }
@@ -98,6 +99,7 @@ impl LinkOracle {
 
     pub fn on_connected(&mut self, now_ns: u64) {
         self.blocked_until_ns = now_ns;
+        self.may_be_resending = self.free_ns > 0;
     }
 
     /// Called when the write containing the message starts crossing the network at `leaves_ns`.
@@ -110,6 +112,9 @@ impl LinkOracle {
             return;
         }
 
+        if std::mem::take(&mut self.may_be_resending) {
+            self.released_ns = leaves_ns;
+        }
         findings.count(Invariant::LinksFlow, 1);
         self.delays.forget_before(turn.queued_ns);
         let delay_ns = self.delays.since(turn.queued_ns);

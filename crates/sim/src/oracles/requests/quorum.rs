@@ -3,7 +3,7 @@
 //! For a put, each listed node durably holds the write or a later version at the time of the response. For a
 //! get, each was asked after the get started, and the result contains what they returned and nothing else. A
 //! fallback or a recovering home without the key counts only together with an intact home or a node that has
-//! a copy, and only after [waiting](patience) for the homes. The same replies must justify the outcome of a
+//! a copy, and only after [waiting](patience) for the homes. The nodes' states must justify the outcome of a
 //! [conditional put](conditions). A put has [similar rules](put_homes) for its homes.
 
 mod conditions;
@@ -13,7 +13,7 @@ mod patience;
 mod put_homes;
 mod refusals;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -75,6 +75,8 @@ pub struct QuorumOracle {
     /// The gets, including those with which conditional puts start.
     gets: BTreeMap<(NodeId, CallId), PendingGet>,
     conditions: ConditionOracle,
+    /// The `gets` of conditional puts, which any node may run.
+    conditional_calls: BTreeSet<(NodeId, CallId)>,
     /// The lowest `n_val` below N with which each running node has received a request for a bucket.
     fewest_homes: BTreeMap<(NodeId, Bucket), u8>,
     refusals: Refusals,
@@ -112,6 +114,7 @@ impl QuorumOracle {
             get.fewest_homes = fewest_homes;
             if get.condition.is_some() {
                 self.conditions.on_attempt((node, request.call), id);
+                self.conditional_calls.insert((node, request.call));
             }
             self.gets.insert((node, request.call), get);
         }
@@ -199,6 +202,10 @@ impl QuorumOracle {
         key: &Key,
         reply: ReplicaReply<'_>,
     ) {
+        if let ReplicaReply::State(held) = reply {
+            self.on_held(from, key, held);
+        }
+
         let gets = self.gets.range_mut(calls_of(node));
         for (_, get) in gets.filter(|(_, get)| get.at_ns <= asked_ns && get.key == *key) {
             match reply {
@@ -206,6 +213,15 @@ impl QuorumOracle {
                 ReplicaReply::Digest(digest) => get.digests.push((from, digest)),
                 ReplicaReply::Recovering => get.recovering.push(from),
                 ReplicaReply::Error => get.failed.push(from),
+            }
+        }
+    }
+
+    /// Called when `node` has or sends a `state`, by which the coordinator of a conditional put may judge it.
+    pub fn on_held(&mut self, node: NodeId, key: &Key, state: &Siblings) {
+        for call in &self.conditional_calls {
+            if let Some(get) = self.gets.get_mut(call).filter(|get| get.key == *key) {
+                get.add_state(node, state);
             }
         }
     }
@@ -331,6 +347,11 @@ impl QuorumOracle {
             return;
         };
         if let Some(condition) = get.condition.take() {
+            self.conditional_calls.remove(&(node, call));
+            for process in snapshot.remaining() {
+                let state = process.disk.read(&get.key);
+                get.add_state(process.config.node, state);
+            }
             let times = expiry.earliest_wall(get.at_ns)..=expiry.latest_wall;
             self.conditions.check(
                 snapshot,
@@ -381,6 +402,7 @@ impl QuorumOracle {
     pub fn on_crash(&mut self, node: NodeId) {
         self.puts.retain(|(other, _), _| *other != node);
         self.gets.retain(|(other, _), _| *other != node);
+        self.conditional_calls.retain(|(other, _)| *other != node);
         self.fewest_homes.retain(|(other, _), _| *other != node);
         self.put_homes.on_crash(node);
     }

@@ -160,6 +160,10 @@ impl Oracle {
                 self.data_types.on_dot_issued(request, write, before, version);
                 self.expiry
                     .on_changed(snapshot, node.id(), key, before, version, &mut self.findings);
+                if write.keeps_expiry {
+                    let live = before.expired(write.expiry_cutoff.unwrap_or(write.written_at));
+                    self.expiry.on_kept(key, &live, version, &mut self.findings);
+                }
                 if let Some(lineage) = &mut self.data_types.lineage {
                     lineage.on_version(before, version, coordinator_time(write));
                 }
@@ -252,6 +256,8 @@ mod tests {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
 
         assert!(renews_logged_attempt(&retry(logged, 2), &state));

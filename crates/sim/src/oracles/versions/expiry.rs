@@ -60,6 +60,8 @@ pub struct ExpiryOracle {
     /// The writes that a disk or a response has shown as expired.
     pub expired: BTreeSet<WriteId>,
     pub expired_count: u64,
+    /// The longest time to live with which each key was touched.
+    touches: Lookup<Key, u64>,
 }
 
 /// A write that may have a time to live.
@@ -90,7 +92,7 @@ impl fmt::Display for TrackedWrite {
 }
 
 /// What is known about when a write may expire, and when it must.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Lifetime {
     /// The write's time to live lies between this and `longest_ttl_ns`. Both are 0 if it must never expire.
     shortest_ttl_ns: u64,
@@ -106,6 +108,8 @@ struct Lifetime {
     stored_ns: u64,
     /// `false` if the write reached a node that may not have known its bucket's `ttl`.
     must_expire: bool,
+    /// The latest expiry that a disk has had for the write since its key was first touched.
+    renewed_to: Option<Expiry>,
 }
 
 impl Lifetime {
@@ -351,6 +355,7 @@ impl ExpiryOracle {
                 ..
             }
             | ClientOp::Update { options, .. } => options,
+            ClientOp::Touch(options) => return self.on_touch(&request.key, options.ttl),
             _ => return,
         };
         let ttl = match (&self.requested_ttls, self.bucket_ttl) {
@@ -393,6 +398,62 @@ impl ExpiryOracle {
         match ttl {
             Some(ttl) => lifetime.allow(ttl),
             None => lifetime.follows_bucket = true,
+        }
+    }
+
+    fn on_touch(&mut self, key: &Key, ttl: Option<u32>) {
+        let of_bucket = self
+            .requested_ttls
+            .as_ref()
+            .and_then(|requested| requested.of(key).max());
+        let ttl_ns = u64::from(ttl.or(of_bucket).or(self.bucket_ttl).unwrap_or(0)) * SECOND_NS;
+        let longest_ns = self.touches.get_or_default(key.clone());
+        *longest_ns = ttl_ns.max(*longest_ns);
+    }
+
+    /// Lets the versions of `key` live as long as a touch may have asked for.
+    fn follow_touches(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, state: &Siblings) {
+        let Some(&longest_ns) = self.touches.get(key) else {
+            return;
+        };
+        for version in state.versions() {
+            let write = self.tracked_write(snapshot.truth.of_version(version), version.request);
+            if let Some(lifetime) = write.and_then(|write| self.lifetimes.get_mut(&write))
+                && Some(version.expiry) > lifetime.renewed_to
+            {
+                lifetime.renewed_to = Some(version.expiry);
+                lifetime.stored_ns = snapshot.at_ns;
+                lifetime.longest_ttl_ns = lifetime.longest_ttl_ns.max(longest_ns);
+            }
+        }
+    }
+
+    /// Checks that an update without a time to live has given `version` the expiry of the data type in `before`.
+    /// It then ends like the update that has set that.
+    pub fn on_kept(&mut self, key: &Key, before: &Siblings, version: &Version, findings: &mut Findings) {
+        let data_types = before
+            .versions()
+            .iter()
+            .filter(|held| matches!(held.value, Value::DataType(_)));
+        let Some(last) = data_types.max_by_key(|held| held.expiry) else {
+            return;
+        };
+        if version.expiry != last.expiry {
+            findings.add(
+                Invariant::Expires,
+                Violation::of(ViolationKind::Other).key(key),
+                || format!("an update of {key} without a time to live has changed its expiry"),
+            );
+        }
+
+        let inherited = self.lifetimes.get(&TrackedWrite::Change(last.request)).cloned();
+        if let (Some(inherited), Some(own)) = (
+            inherited,
+            self.lifetimes.get_mut(&TrackedWrite::Change(version.request)),
+        ) {
+            own.allow_ns(inherited.shortest_ttl_ns);
+            own.allow_ns(inherited.longest_ttl_ns);
+            own.began_ns = own.began_ns.min(inherited.began_ns);
         }
     }
 
@@ -464,11 +525,13 @@ impl ExpiryOracle {
         if self.bucket_ttl.is_none() {
             return;
         }
+        self.follow_touches(snapshot, key, after);
+        // A touch that this node has missed may have come in time on others.
+        let is_touched = self.touches.get(key).is_some();
         let had_expired = |version: &Version| {
-            before
-                .versions()
-                .iter()
-                .any(|old| old.dot == version.dot && old.has_expired())
+            before.versions().iter().any(|old| {
+                old.dot == version.dot && old.has_expired() && !(is_touched && old.expiry < version.expiry)
+            })
         };
 
         for version in after.versions() {

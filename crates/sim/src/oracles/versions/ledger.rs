@@ -530,6 +530,7 @@ fn report_first(
 fn has_ttl(op: &ClientOp) -> bool {
     match op {
         ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.ttl > Some(0),
+        ClientOp::Touch(_) => true,
         ClientOp::Merge { siblings, .. } => siblings.next_expiry() != Expiry::NEVER,
         ClientOp::Get(_) => false,
     }

@@ -358,7 +358,9 @@ impl Cluster<'_, '_> {
 /// because any other may have to read first.
 fn is_unconditional(op: &ClientOp) -> bool {
     match op {
+        ClientOp::Touch(_) => false,
         ClientOp::Put { options, .. } => options.condition.is_none(),
+        ClientOp::Update { options, .. } if options.condition.is_some() => false,
         ClientOp::Update {
             op: Op::Set(op),
             context,

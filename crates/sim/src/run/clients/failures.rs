@@ -37,7 +37,7 @@ impl Simulator<'_> {
         let accesses: &[Access] = match request.op {
             ClientOp::Get(_) => &[Access::Read],
             // A coordinator reads the key from all homes before it changes a data type.
-            ClientOp::Update { .. } => &[Access::Read, Access::Update],
+            ClientOp::Update { .. } | ClientOp::Touch(_) => &[Access::Read, Access::Update],
             ClientOp::Put { .. } | ClientOp::Merge { .. } => &[Access::Update],
         };
         for home in ring.read_homes(ring.partition(request.key.token()), needs.n) {
@@ -164,9 +164,24 @@ impl Simulator<'_> {
     }
 
     /// Records a failed conditional put. It starts with a get that cannot be a sloppy read, so it must
-    /// succeed only if all homes can answer that get.
+    /// succeed only if all homes can answer that get. Its outcome is unknown if it has met another write, or if an
+    /// earlier attempt may have.
     fn note_failed_conditional_put(&mut self, call: &Call, failure: Failure, error: Option<&ClientError>) {
-        if !self.can_all_homes_answer(call, &failure) || matches!(error, Some(ClientError::Unfit(_))) {
+        let is_retry = self
+            .clients
+            .truth()
+            .is_repeated(self.clients.ask(call.client).request);
+        let is_undecided = match error {
+            Some(ClientError::QuorumUnmet { got: 0, .. }) if is_retry => true,
+            _ => self
+                .oracle
+                .facts
+                .has_happened(call.sent_ns, &call.key, KeyFact::Contested),
+        };
+        if is_undecided
+            || !self.can_all_homes_answer(call, &failure)
+            || matches!(error, Some(ClientError::Unfit(_)))
+        {
             return;
         }
 
@@ -174,6 +189,8 @@ impl Simulator<'_> {
         let failure = Failure {
             w: all,
             pw: all,
+            // The get takes as long as the put.
+            timeout_ns: failure.timeout_ns / 2,
             ..failure
         };
         self.clients.explain_failure(call.client, failure);
@@ -181,11 +198,8 @@ impl Simulator<'_> {
 
     /// Returns whether the reply of every home counts for the get of a conditional put, even a "not found".
     fn can_all_homes_answer(&self, call: &Call, failure: &Failure) -> bool {
-        let notfound_ok = self.nodes[call.node]
-            .status()
-            .map(|status| call.had_notfound_ok && status.effective_props_of_key(&call.key).notfound_ok);
         let options = ReadOptions {
-            notfound_ok,
+            notfound_ok: Some(true),
             ..ReadOptions::default()
         };
         let get = self.failed_get(call, &options, failure.clone());
@@ -460,7 +474,7 @@ fn numbers(nodes: &[NodeId]) -> Vec<u32> {
 
 fn needs_of(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
     match op {
-        ClientOp::Merge { .. } => None,
+        ClientOp::Touch(_) | ClientOp::Merge { .. } => None,
         _ => requested_needs(status, key, op),
     }
 }

@@ -69,6 +69,8 @@ impl Simulator<'_> {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
 
         // As on a real node, no two keys share an actor.

@@ -72,6 +72,7 @@ impl Features {
                 ..
             } => (Feature::Map, options),
             ClientOp::Update { options, .. } => (Feature::Set, options),
+            ClientOp::Touch(_) => return,
             ClientOp::Merge { options, .. } => (Feature::Import, options),
             ClientOp::Get(_) => return,
         };

@@ -134,7 +134,7 @@ fn of_message(message: &Message, status: Status<'_>) -> Option<State> {
         Message::Forward(ForwardMessage::Declined { .. }) => State::OfferDeclined,
         Message::Forward(ForwardMessage::Withdraw { .. }) => State::OfferWithdrawn,
         Message::Forward(ForwardMessage::Ended { .. }) => State::ForwardEnded,
-        Message::Dots(DotsMessage::Ask { .. }) => State::ReadBeforeWrite,
+        Message::Dots(DotsMessage::Ask { .. } | DotsMessage::Recall { .. }) => State::ReadBeforeWrite,
         Message::Reap(ReapMessage::Ask { .. }) => State::ReapingProposed,
         Message::Reap(ReapMessage::Agree { keys, .. }) if !keys.is_empty() => State::ReapingAgreed,
         Message::Listing(ListingMessage::Answer { result: Ok(_), .. }) => State::ListingAnswered,

@@ -12,6 +12,7 @@ pub fn in_words(request: &ClientRequest) -> Option<String> {
         ClientOp::Get(options) => of_read(options),
         ClientOp::Put { options, .. }
         | ClientOp::Update { options, .. }
+        | ClientOp::Touch(options)
         | ClientOp::Merge { options, .. } => of_write(options),
     };
     let timeout = request
@@ -47,6 +48,7 @@ fn of_write(options: &WriteOptions) -> Vec<Option<String>> {
         options.condition.as_ref().map(|condition| match condition {
             Condition::NoneMatch => "if_none_match".to_owned(),
             Condition::NotModified(_) => "if_not_modified".to_owned(),
+            Condition::Exists => "if_exists".to_owned(),
         }),
     ]
 }

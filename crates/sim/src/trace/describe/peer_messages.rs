@@ -252,7 +252,7 @@ fn reap(message: &ReapMessage) -> Summary {
 
 fn dots(message: &DotsMessage) -> Summary {
     match message {
-        DotsMessage::Ask { key, .. } => {
+        DotsMessage::Ask { key, .. } | DotsMessage::Recall { key, .. } => {
             Summary::new(MessageKind::DotsAsk, "which versions do you have?").with_keys([key])
         }
         DotsMessage::Reply { dots: Some(dots), .. } => {

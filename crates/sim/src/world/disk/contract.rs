@@ -130,6 +130,8 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
         expiry_cutoff: None,
         read_counts: None,
         is_exact: false,
+        condition: None,
+        keeps_expiry: false,
     };
     let update = Update::Coordinate {
         write: Arc::new(write),

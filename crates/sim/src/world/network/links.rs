@@ -169,6 +169,8 @@ pub struct LinkOracle {
     pub(crate) delays: Peaks,
     /// When the last message that an obstacle had held back was sent.
     pub(crate) released_ns: u64,
+    /// Whether the next new message may wait behind those that the last connection had not delivered.
+    pub(crate) may_be_resending: bool,
     /// Until this time, a pause, a cut or a missing connection may have held messages back.
     pub(crate) blocked_until_ns: u64,
     /// The peer's unanswered background reads, whose replies may wait too.

@@ -52,7 +52,9 @@ pub fn classify(message: &Message) -> (u8, Role) {
         Message::Report(ReportMessage::Ask { .. }) => (90, Role::OneWay),
         Message::Report(ReportMessage::Report { .. }) => (91, Role::OneWay),
         Message::Link(_) => (100, Role::OneWay),
-        Message::Dots(DotsMessage::Ask { op, .. }) => (110, Role::Request(*op, Subject::NONE)),
+        Message::Dots(DotsMessage::Ask { op, .. } | DotsMessage::Recall { op, .. }) => {
+            (110, Role::Request(*op, Subject::NONE))
+        }
         Message::Dots(DotsMessage::Reply { op, .. }) => (111, Role::FinalReply(*op)),
     }
 }

@@ -8,6 +8,7 @@ use crate::env::reports::NOTABLE_DELAY;
 use crate::machines::coordinator::PutRequest;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
+use crate::model::membership::Feature;
 use crate::model::record::WriteContent;
 use crate::model::version::Policy;
 
@@ -24,7 +25,9 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
     for home in list.homes() {
         cx.watch(*home, Duration::ZERO);
     }
-    cx.sort_by_speed(homes);
+    if !put.is_ordered {
+        cx.sort_by_speed(homes);
+    }
 
     // If the homes and as many fallbacks do not accept the put, this node may be cut off from most others.
     let own_turn =
@@ -37,6 +40,10 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
         candidates.push(me);
     }
 
+    if put.is_conditional() {
+        keep_those_that_check(cx, put, list.homes(), &mut candidates);
+    }
+
     // The sort is stable, so it only moves nodes to the end.
     candidates.sort_by_key(|&node| {
         let is_suspected = node != me && cx.env.is_unavailable(node);
@@ -44,6 +51,21 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
     });
     candidates.reverse();
     candidates
+}
+
+/// Returns whether this node is the first that would be offered an ordered put.
+pub(crate) fn is_first_home(cx: &Cx, put: &PutRequest) -> bool {
+    let mut homes = cx.read_homes(&put.key, put.needs.n).iter();
+    homes.find(|home| **home == cx.me() || !cx.env.is_unavailable(**home)) == Some(&cx.me())
+}
+
+/// Removes the `candidates` that cannot coordinate a conditional put. While all `homes` run an earlier release, any
+/// node that knows conditions has to do.
+fn keep_those_that_check(cx: &Cx, put: &PutRequest, homes: &[NodeId], candidates: &mut Vec<NodeId>) {
+    candidates.retain(|node| *node == cx.me() || cx.env.cluster.announces(*node, Feature::CheckedWrites));
+    if put.needs_complete_home() && candidates.iter().any(|node| homes.contains(node)) {
+        candidates.retain(|node| homes.contains(node));
+    }
 }
 
 /// Returns after how many `homes` this node coordinates the put in place of the home in its own site, which
@@ -55,6 +77,7 @@ fn turn_of_stand_in(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> Option<usize
     let may_stand_in = homes.iter().any(|home| is_distant(cx, *home))
         && homes.iter().any(|home| cx.is_in_own_zone(*home))
         && put.needs.sloppy
+        && !put.is_ordered
         && matches!(put.write.value, WriteContent::Value(_))
         && cx.effective_props(&put.key).datatype.is_none()
         && keeps_history_short(cx, put, homes)

@@ -35,6 +35,8 @@ pub(super) fn without_handshake(offer: ForwardMessage) -> ForwardMessage {
         time_left,
         expiry,
         read_counts,
+        condition,
+        keeps_expiry,
     } = offer
     else {
         return offer;
@@ -50,5 +52,7 @@ pub(super) fn without_handshake(offer: ForwardMessage) -> ForwardMessage {
         time_left,
         expiry,
         read_counts,
+        condition,
+        keeps_expiry,
     }
 }

@@ -10,7 +10,7 @@ use crate::io::boundary::event::Event;
 use crate::io::boundary::reply::ClientError;
 use crate::model::datatype::Refusal;
 use crate::model::id::OpId;
-use crate::model::record::Update;
+use crate::model::record::{Condition, Update};
 use crate::model::version::SIBLINGS_MAX;
 
 impl Puts {
@@ -75,6 +75,18 @@ impl Puts {
         let returned = put.take_callers(|_| true);
         self.finish(cx, op);
         returned
+    }
+
+    /// Handles a put whose key has changed between the get and the update, so that the store has found its
+    /// condition false.
+    pub fn on_unmet_condition(&mut self, cx: &mut Cx, op: OpId) {
+        let condition = self
+            .running
+            .get(&op)
+            .and_then(|put| put.request.write.condition.as_ref());
+        if let Some(unmet) = condition.map(Condition::after_change) {
+            self.refuse(cx, op, &ClientError::Unfit(unmet));
+        }
     }
 
     /// Handles a put whose causal history is due for pruning. Returns the requests, which must be started again

@@ -1,4 +1,4 @@
-//! Imports: puts of a state whose versions already have their dots. Any node can coordinate them.
+//! Imports and touches: puts of a state whose versions already have their dots. Any node can coordinate them.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -16,7 +16,7 @@ use crate::model::time::Instant;
 use crate::model::version::{Context, Expiry, Siblings, Value};
 
 impl PutRequest {
-    /// Returns the request for an import. Its write only identifies the put, and is never applied.
+    /// Returns the request for an import or a touch. Its write only identifies the put, and is never applied.
     pub fn of_import(cx: &Cx, request: RequestId, key: Key, needs: Needs, expires_at: Instant) -> Self {
         let write = Write {
             request,
@@ -28,13 +28,15 @@ impl PutRequest {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         Self::new(key, Arc::new(write), needs, expires_at)
     }
 }
 
 impl Puts {
-    pub fn merge(
+    pub fn import(
         &mut self,
         cx: &mut Cx,
         caller: Caller,
@@ -50,9 +52,12 @@ impl Puts {
             .record_write_quorum(cx.env.boot.number, request.needs.total);
         cx.startup
             .record_import(cx.env.boot.number, &request.key, &siblings);
+        self.merge(cx, caller, request, siblings);
+        Ok(())
+    }
 
+    pub fn merge(&mut self, cx: &mut Cx, caller: Caller, request: PutRequest, siblings: Siblings) {
         let callers = vec![WaitingCaller::new(caller, &request)];
         self.replicate(cx, callers, request, NewState { siblings, dot: None }, &[]);
-        Ok(())
     }
 }

@@ -58,6 +58,8 @@ impl Put {
             time_left: expires_at.since(cx.time()),
             expiry: write.expiry,
             read_counts: None,
+            condition: None,
+            keeps_expiry: false,
         };
         cx.send(node, Message::Forward(request));
     }

@@ -48,6 +48,10 @@ pub(crate) struct PutRequest {
     pub is_last_resort: bool,
     /// The nodes that did not answer their offers before this node took the put back.
     pub silent_candidates: Vec<NodeId>,
+    /// Whether the key's first reachable home should coordinate the put.
+    pub is_ordered: bool,
+    /// Whether this node has [asked the other homes](crate::machines::coordinator::retry_checks) about this retry.
+    pub has_asked_for_dot: bool,
 }
 
 /// What the quorum of a put was computed from.
@@ -60,6 +64,8 @@ pub(crate) struct QuorumSource {
 impl PutRequest {
     pub fn new(key: Key, write: Arc<Write>, needs: Needs, expires_at: Instant) -> Self {
         Self {
+            is_ordered: write.condition.is_some(),
+            has_asked_for_dot: false,
             key,
             write,
             needs,
@@ -76,6 +82,25 @@ impl PutRequest {
         }
     }
 
+    pub fn is_conditional(&self) -> bool {
+        self.write.condition.is_some()
+    }
+
+    /// Returns whether only a home with all its data may coordinate the put. A home that loses its disk after its vote
+    /// then gets the write back from the coordinator, before it votes again.
+    pub fn needs_complete_home(&self) -> bool {
+        self.is_conditional() && self.needs.has_majority()
+    }
+
+    /// Returns the error for a conditional put that too few homes can vouch for.
+    pub fn too_few_homes(&self) -> ClientError {
+        ClientError::QuorumUnmet {
+            quorum: QuorumKind::Pw,
+            needed: self.needs.homes,
+            got: 0,
+        }
+    }
+
     /// Returns the error for a put whose outcome is unknown.
     pub fn timeout(&self) -> ClientError {
         ClientError::Timeout {
@@ -87,6 +112,7 @@ impl PutRequest {
     /// Records that `needs` follows from a client's `options`.
     pub fn with_options(self, cx: &Cx, options: WriteOptions) -> Self {
         Self {
+            is_ordered: self.is_ordered || options.is_ordered,
             quorum_source: Some(QuorumSource {
                 cluster_n: cx.n(),
                 options,
@@ -171,7 +197,7 @@ impl PutRequest {
 
     /// Returns the error for a put that needs more nodes, or more homes, than this node [can
     /// reach](Cx::is_unreachable).
-    pub(super) fn unreachable_quorum(&self, cx: &Cx) -> Option<ClientError> {
+    pub fn unreachable_quorum(&self, cx: &Cx) -> Option<ClientError> {
         if !cx.env.liveness.is_probing {
             return None;
         }

@@ -99,22 +99,45 @@ impl Puts {
         self.memory.status(put.write.identity(), &put.key).is_some()
     }
 
+    /// Returns whether this node has acknowledged `put` with its quorum, and remembers that.
+    pub fn has_acknowledged(&self, put: &PutRequest) -> bool {
+        let status = self.memory.status(put.write.identity(), &put.key);
+        matches!(status, Some(RequestStatus::Done { .. }))
+    }
+
+    /// Returns the dot that a write has got, from this node or another, if this node remembers it.
+    pub fn known_dot(&self, cx: &Cx, identity: RequestId, key: &Key) -> Option<Dot> {
+        self.own_dot(identity, key)
+            .or_else(|| self.remote_dot(cx, identity, key))
+    }
+
+    fn own_dot(&self, identity: RequestId, key: &Key) -> Option<Dot> {
+        match self.memory.status(identity, key)? {
+            RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot) => Some(*dot),
+            RequestStatus::Running(running) => self.running.get(running)?.dot(),
+        }
+    }
+
+    /// Remembers the dot that another home has reported for `put`.
+    pub fn record_dot(&mut self, cx: &Cx, put: &PutRequest, dot: Dot) {
+        self.remote_puts
+            .insert(put.write.identity(), &put.key, dot, Retention::of(cx));
+    }
+
     /// Returns what this node remembers about a forwarded put that it has already answered.
     pub fn recall(&self, op: OpId, identity: RequestId, key: &Key, needs: Needs) -> ForwardMessage {
-        let dot = match self.memory.status(identity, key) {
+        match self.memory.status(identity, key) {
             Some(RequestStatus::Done {
                 answer: Some(kept), ..
-            }) if kept.met.implies(needs) => {
-                return ForwardMessage::Reply {
-                    op,
-                    result: Ok(kept.answer.clone()),
-                };
-            }
-            Some(RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot)) => Some(*dot),
-            Some(RequestStatus::Running(running)) => self.running.get(running).and_then(|put| put.dot()),
-            None => None,
-        };
-        ForwardMessage::Ended { op, dot }
+            }) if kept.met.implies(needs) => ForwardMessage::Reply {
+                op,
+                result: Ok(kept.answer.clone()),
+            },
+            _ => ForwardMessage::Ended {
+                op,
+                dot: self.own_dot(identity, key),
+            },
+        }
     }
 
     /// Remembers the requests that created `siblings`, which another coordinator has sent.

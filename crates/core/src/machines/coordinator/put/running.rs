@@ -11,6 +11,7 @@ use crate::env::cx::{Caller, Cx};
 use crate::io::boundary::event::Event;
 use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{Answer, QuorumKind};
+use crate::io::message::{Message, ReplicaMessage};
 use crate::io::quorum::{HomeSet, Needs, Role, Shortfall, Tally};
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId, RequestId};
@@ -166,8 +167,16 @@ impl Put {
             hint_home.is_some() || self.slots.may_omit_hint(to),
             "a fallback gets no hint"
         );
-        let key = self.request.key.clone();
-        cx.send_write(to, op, key, state.siblings.clone(), hint_home, state.written_at());
+        let write = ReplicaMessage::Write {
+            op,
+            key: self.request.key.clone(),
+            siblings: state.siblings.clone(),
+            hint_home,
+            fence: cx.env.cluster.fence,
+            put_at: state.written_at(),
+            is_conditional: self.request.is_conditional(),
+        };
+        cx.send(to, Message::Replica(write));
     }
 
     /// Counts the durable copy on `node` towards W.

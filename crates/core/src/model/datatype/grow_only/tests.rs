@@ -52,6 +52,8 @@ impl Stores {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: true,
+            condition: None,
+            keeps_expiry: false,
         };
         let update = Update::Coordinate {
             write: Arc::new(write),

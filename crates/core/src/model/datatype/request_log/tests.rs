@@ -50,6 +50,8 @@ impl Replica {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         let update = Update::Coordinate {
             write: Arc::new(write),

@@ -24,6 +24,8 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         expiry_cutoff: None,
         read_counts: None,
         is_exact: false,
+        condition: None,
+        keeps_expiry: false,
     });
     let new_actor = Actor {
         node: NodeId(node),

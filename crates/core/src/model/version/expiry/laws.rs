@@ -61,6 +61,8 @@ impl History {
                         expiry_cutoff: None,
                         read_counts: None,
                         is_exact: false,
+                        condition: None,
+                        keeps_expiry: false,
                     };
                     coordinate(write, at as u64, policy)
                 }
@@ -287,6 +289,8 @@ fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them() {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         coordinate(write, 0, Policy::KeepSiblings)
             .apply(Some(record))

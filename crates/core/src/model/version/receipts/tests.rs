@@ -39,6 +39,8 @@ impl Key {
                 was_forwarded: false,
                 expiry_cutoff: None,
                 is_exact: false,
+                condition: None,
+                keeps_expiry: false,
                 read_counts: None,
             }),
             earlier_dot: None,

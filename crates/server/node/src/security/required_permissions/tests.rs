@@ -10,7 +10,7 @@ use cartwheel_riak::pb::message::{
     CounterOp, DtFetchReq, DtOp, DtUpdateReq, RpbCounterGetReq, RpbCounterUpdateReq, RpbCoverageReq,
     RpbDelReq, RpbGetBucketKeyPreflistReq, RpbGetBucketReq, RpbGetBucketTypeReq, RpbGetReq, RpbIndexReq,
     RpbListBucketsReq, RpbListKeysReq, RpbMapRedReq, RpbPutReq, RpbResetBucketReq, RpbSetBucketReq,
-    RpbSetBucketTypeReq, RpbSetClientIdReq,
+    RpbSetBucketTypeReq, RpbSetClientIdReq, TouchReq,
 };
 use cartwheel_riak::pb::{Request, code};
 use prost::Message;
@@ -72,6 +72,7 @@ const CALLS: &[(&str, RequiredAccess)] = &[
         "POST /types/maps/buckets/carts/keys?returnbody=true",
         (&[Put, Get], "maps/carts"),
     ),
+    ("POST /buckets/carts/keys/k/touch", (&[Put], "default/carts")),
     ("DELETE /buckets/carts/keys/k", (&[Delete], "default/carts")),
     (
         "DELETE /types/maps/buckets/carts/keys/k",
@@ -205,6 +206,15 @@ fn messages() -> Vec<(u8, Vec<u8>, RequiredAccess)> {
                 ..typed_put
             },
             (&[Put, Get], in_maps),
+        ),
+        message(
+            code::TOUCH_REQ,
+            &TouchReq {
+                bucket: bucket.clone(),
+                key: "k".into(),
+                ..TouchReq::default()
+            },
+            (&[Put], in_default),
         ),
         message(
             code::DEL_REQ,
@@ -615,7 +625,7 @@ fn the_tests_cover_every_request() {
     );
 }
 
-const KINDS: usize = 9;
+const KINDS: usize = 10;
 
 /// Returns the index of a kind of call. If you add a kind here, also add a line to [`CALLS`].
 fn kind(call: &Call) -> usize {
@@ -629,6 +639,7 @@ fn kind(call: &Call) -> usize {
         Call::Props(_) => 6,
         Call::List(_) => 7,
         Call::Index(_) => 8,
+        Call::Touch(_) => 9,
     }
 }
 

@@ -212,6 +212,25 @@ pub struct RpbDelReq {
     #[prost(uint32, optional, tag = "1002")]
     pub attempt: ::core::option::Option<u32>,
 }
+/// Cartwheel's own: renews the expiry of a key. The response has no body.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TouchReq {
+    #[prost(bytes = "bytes", required, tag = "1")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", required, tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub bucket_type: ::core::option::Option<::prost::bytes::Bytes>,
+    /// In seconds. The default is the bucket's.
+    #[prost(uint32, optional, tag = "4")]
+    pub ttl: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "5")]
+    pub w: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "6")]
+    pub pw: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "7")]
+    pub timeout: ::core::option::Option<u32>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RpbContent {
     #[prost(bytes = "bytes", required, tag = "1")]

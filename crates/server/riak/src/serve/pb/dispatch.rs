@@ -77,6 +77,10 @@ pub async fn dispatch(node: &impl Node, request: Request, out: &mut BytesMut) ->
             delete(node, &request).await?;
             frame::put_bare(out, code::DEL_RESP);
         }
+        Request::Touch(request) => {
+            super::touch(node, &request).await?;
+            frame::put_bare(out, code::TOUCH_RESP);
+        }
         Request::DtFetch(request) => frame::put(out, &fetch(node, &request).await?),
         Request::DtUpdate(request) => frame::put(out, &update(node, *request).await?),
         Request::CounterGet(request) => frame::put(out, &get_counter(node, &request).await?),

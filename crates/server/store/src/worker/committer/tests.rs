@@ -30,6 +30,8 @@ fn put(n: u64, value: &[u8]) -> Update {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         }),
         earlier_dot: None,
         new_actor: Actor {

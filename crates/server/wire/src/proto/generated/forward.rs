@@ -5,7 +5,7 @@
 pub struct Forward {
     #[prost(fixed64, tag = "1")]
     pub op: u64,
-    #[prost(oneof = "forward::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "forward::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub body: ::core::option::Option<forward::Body>,
 }
 /// Nested message and enum types in `Forward`.
@@ -31,6 +31,9 @@ pub mod forward {
         Withdraw(u64),
         #[prost(message, tag = "9")]
         Ended(super::Ended),
+        /// In place of `request`, so that a release that would ignore the condition cannot read the put.
+        #[prost(message, tag = "10")]
+        ConditionalRequest(super::ForwardedPut),
     }
 }
 /// Tells the receiver, and no other node, to execute the offered put.
@@ -77,6 +80,11 @@ pub struct ForwardedPut {
     pub expiry: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "16")]
     pub read_counts: ::core::option::Option<RemovedCounts>,
+    #[prost(message, optional, tag = "17")]
+    pub condition: ::core::option::Option<Condition>,
+    /// Whether an existing data type keeps its expiry. Release 0.2.0 ignores this.
+    #[prost(bool, tag = "18")]
+    pub keeps_expiry: bool,
     #[prost(oneof = "forwarded_put::Value", tags = "8, 9, 12, 13")]
     pub value: ::core::option::Option<forwarded_put::Value>,
 }
@@ -93,6 +101,23 @@ pub mod forwarded_put {
         /// An operation on the stored value.
         #[prost(message, tag = "13")]
         Changed(super::Mutation),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Condition {
+    #[prost(oneof = "condition::Kind", tags = "1, 2, 3")]
+    pub kind: ::core::option::Option<condition::Kind>,
+}
+/// Nested message and enum types in `Condition`.
+pub mod condition {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        NoneMatch(()),
+        #[prost(message, tag = "2")]
+        NotModified(crate::proto::VersionVector),
+        #[prost(message, tag = "3")]
+        Exists(()),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -130,7 +155,7 @@ pub struct ClientError {
     pub siblings_too_large: ::core::option::Option<SiblingsOverflow>,
     #[prost(enumeration = "OverloadCause", tag = "13")]
     pub overload_cause: i32,
-    #[prost(oneof = "client_error::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "client_error::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 14, 15")]
     pub kind: ::core::option::Option<client_error::Kind>,
 }
 /// Nested message and enum types in `ClientError`.
@@ -160,6 +185,10 @@ pub mod client_error {
         OneValue(()),
         #[prost(message, tag = "11")]
         Refused(super::Refusal),
+        #[prost(message, tag = "14")]
+        NoTtl(()),
+        #[prost(message, tag = "15")]
+        OldMembers(()),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

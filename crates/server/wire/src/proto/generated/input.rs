@@ -75,7 +75,7 @@ pub struct ClientRequest {
     pub key: ::core::option::Option<Key>,
     #[prost(uint64, optional, tag = "5")]
     pub timeout_ns: ::core::option::Option<u64>,
-    #[prost(oneof = "client_request::Op", tags = "6, 7, 8, 9")]
+    #[prost(oneof = "client_request::Op", tags = "6, 7, 8, 9, 10")]
     pub op: ::core::option::Option<client_request::Op>,
 }
 /// Nested message and enum types in `ClientRequest`.
@@ -90,6 +90,8 @@ pub mod client_request {
         Update(super::Update),
         #[prost(message, tag = "9")]
         Merge(super::Merge),
+        #[prost(message, tag = "10")]
+        Touch(super::Put),
     }
 }
 /// The context and the value are not set in `options`.
@@ -153,6 +155,8 @@ pub struct Put {
     pub ttl: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "15")]
     pub read_counts: ::core::option::Option<RemovedCounts>,
+    #[prost(bool, tag = "16")]
+    pub is_ordered: bool,
     #[prost(oneof = "put::Value", tags = "8, 9, 12, 13")]
     pub value: ::core::option::Option<put::Value>,
 }
@@ -169,21 +173,6 @@ pub mod put {
         /// Readers reject this variant: a mutation belongs in an `Update`.
         #[prost(message, tag = "13")]
         Changed(super::Mutation),
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Condition {
-    #[prost(oneof = "condition::Kind", tags = "1, 2")]
-    pub kind: ::core::option::Option<condition::Kind>,
-}
-/// Nested message and enum types in `Condition`.
-pub mod condition {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Kind {
-        #[prost(message, tag = "1")]
-        NoneMatch(()),
-        #[prost(message, tag = "2")]
-        NotModified(crate::proto::VersionVector),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -8,7 +8,7 @@ pub struct CopyCheck {
     /// The answer to `ask` must wait for a sync. Earlier releases ignore this.
     #[prost(bool, tag = "5")]
     pub is_durable: bool,
-    #[prost(oneof = "copy_check::Body", tags = "2, 3, 4")]
+    #[prost(oneof = "copy_check::Body", tags = "2, 3, 4, 6")]
     pub body: ::core::option::Option<copy_check::Body>,
 }
 /// Nested message and enum types in `CopyCheck`.
@@ -21,7 +21,19 @@ pub mod copy_check {
         Held(crate::proto::VersionVector),
         #[prost(message, tag = "4")]
         Unknown(()),
+        #[prost(message, tag = "6")]
+        Recall(super::Recall),
     }
+}
+/// Asks for the dot of a write. `identity` combines its request ID and its value.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Recall {
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<Key>,
+    #[prost(fixed64, tag = "2")]
+    pub identity_high: u64,
+    #[prost(fixed64, tag = "3")]
+    pub identity_low: u64,
 }
 /// A report about the link between two nodes. Sent only to peers that support protocol version 3.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

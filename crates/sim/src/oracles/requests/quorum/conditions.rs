@@ -1,7 +1,7 @@
-//! Checks `if_none_match` and `if_not_modified` against the replies that the put's node actually received.
+//! Checks the condition of a put against the states that the nodes had while it ran.
 //!
-//! A condition is not atomic. It promises only that the merged replies of R nodes met it, or for a rejection,
-//! that they did not. The response does not name those nodes, so any R will do.
+//! The merged states of a quorum must have met it, or for a rejection, must not. The response does not name those
+//! nodes, so any will do. [`OneWinner`](crate::oracles::requests::winners) compares racing puts.
 //!
 //! A retry that finds its own earlier attempt has succeeded, so such replies justify no rejection. A retry may also
 //! be accepted without such replies, unless all other attempts were rejected.
@@ -185,10 +185,9 @@ fn allows(
     let may_be_missing = !shown.expired(*times.end()).is_found();
 
     match (condition, unmet) {
-        (Condition::NoneMatch, None) | (Condition::NotModified(_), Some(UnmetCondition::NotFound)) => {
-            may_be_missing
-        }
-        (Condition::NoneMatch, Some(UnmetCondition::Found)) => may_be_found,
+        (Condition::NoneMatch, None)
+        | (Condition::NotModified(_) | Condition::Exists, Some(UnmetCondition::NotFound)) => may_be_missing,
+        (Condition::NoneMatch, Some(UnmetCondition::Found)) | (Condition::Exists, None) => may_be_found,
         (Condition::NotModified(seen), None) => {
             may_be_found
                 && state
@@ -197,7 +196,7 @@ fn allows(
                     .all(|version| seen.0.contains(version.dot))
         }
         (Condition::NotModified(seen), Some(UnmetCondition::Modified)) => {
-            may_be_found && *seen != state.context()
+            !may_be_found || *seen != state.context()
         }
         _ => false,
     }

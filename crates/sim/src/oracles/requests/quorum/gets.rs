@@ -11,7 +11,7 @@ use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::ring::RingVersion;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{Answer, ClientOp, Condition, Key, ReadOptions, Status};
+use cartwheel_core::{Answer, ClientOp, Condition, Key, Quorum, ReadOptions, Status};
 
 use super::needs::{QuorumNeeds, find_quorum_problem, needs_of};
 use super::refusals::HintedState;
@@ -121,13 +121,18 @@ impl PendingGet {
             ClientOp::Get(options) => (*options, None, None),
             ClientOp::Put { options, value, .. } => {
                 let condition = options.condition.clone()?;
+                let (write, _) = needs_of(op, status, key);
+                let n = write.n.min(status.cluster().homes_per_get());
                 let options = ReadOptions {
                     n: options.n,
+                    r: Quorum::Count(write.total.max(write.homes).min(usize::from(n) / 2 + 1) as u8),
+                    node_confirms: Some(0),
+                    notfound_ok: Some(true),
                     ..ReadOptions::default()
                 };
                 (options, Some(condition), Some(value.clone()))
             }
-            ClientOp::Update { .. } | ClientOp::Merge { .. } => return None,
+            ClientOp::Update { .. } | ClientOp::Touch(_) | ClientOp::Merge { .. } => return None,
         };
 
         let (needs, notfound_ok) = needs_of(&ClientOp::Get(options), status, key);
@@ -153,6 +158,16 @@ impl PendingGet {
             failed: Vec::new(),
             hinted: Vec::new(),
         })
+    }
+
+    pub fn add_state(&mut self, node: NodeId, state: &Siblings) {
+        if !self
+            .answers
+            .iter()
+            .any(|(from, held)| *from == node && held == state)
+        {
+            self.answers.push((node, state.clone()));
+        }
     }
 
     /// Returns the nodes that may count as homes. Unless the ring of `node` has changed during the get, they

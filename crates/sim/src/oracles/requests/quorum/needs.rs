@@ -65,6 +65,7 @@ pub(super) fn needs_of(op: &ClientOp, status: &Status<'_>, key: &Key) -> (Quorum
     let (mut needs, node_confirms) = match op {
         ClientOp::Put { options, .. }
         | ClientOp::Update { options, .. }
+        | ClientOp::Touch(options)
         | ClientOp::Merge { options, .. } => {
             let n = options.n.unwrap_or(props.n);
             let pw = or_default(options.pw, props.pw);
@@ -73,6 +74,14 @@ pub(super) fn needs_of(op: &ClientOp, status: &Status<'_>, key: &Key) -> (Quorum
             // DW is resolved like PW, but any node counts.
             let dw = or_default(options.dw, props.dw);
             needs.total = needs.total.max(resolve_minimum(dw, n));
+
+            if options.condition.is_some() && matches!(options.pw, None | Some(Quorum::Default)) {
+                let asked = match options.w {
+                    Quorum::Default => n.into(),
+                    w => resolve_minimum(w, n),
+                };
+                needs.homes = needs.homes.max(asked.min(usize::from(n) / 2 + 1));
+            }
             (needs, options.node_confirms)
         }
         ClientOp::Get(options) => {

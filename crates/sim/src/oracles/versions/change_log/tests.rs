@@ -82,6 +82,8 @@ impl Forger {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         self.log.on_version(0, &write, &self.state, version);
     }

@@ -62,6 +62,8 @@ impl Set {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         self.oracle.on_dot_issued(request, &write, before, &created);
         let lineage = self.oracle.lineage.as_mut().unwrap();

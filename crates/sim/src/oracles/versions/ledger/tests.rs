@@ -42,6 +42,8 @@ fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
             expiry_cutoff: None,
             read_counts: None,
             is_exact: false,
+            condition: None,
+            keeps_expiry: false,
         };
         let update = Update::Coordinate {
             write: write.into(),

@@ -1,0 +1,151 @@
+//! The `OneWinner` invariant: two racing conditional writes are never both told that they have won.
+//!
+//! Two writes race if they require the same context, or if nothing has replaced either when both have succeeded. This
+//! goes by the clients' history alone. It applies to writes that need a majority of the same homes.
+
+use cartwheel_check::{Skip, ViolationKind, WriteId};
+use cartwheel_core::id::{CallId, NodeId, RequestId};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Context, Expiry, Value};
+use cartwheel_core::{Answer, ClientOp, ClientRequest, Condition, Key};
+
+use crate::oracles::evidence::losses::Losses;
+use crate::oracles::findings::found;
+use crate::oracles::{Findings, requested_needs};
+use crate::scenario::invariant::Invariant;
+use crate::util::lookup::Lookup;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+/// How many of a key's latest winners a new one is compared with.
+const WINNERS_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub struct WinnerOracle {
+    pending: Lookup<(NodeId, CallId), (Key, Contender)>,
+    winners: Lookup<Key, Vec<Contender>>,
+}
+
+#[derive(Clone, Debug)]
+struct Contender {
+    write: WriteId,
+    began_ns: u64,
+    n: u8,
+    /// `None` if the key must not exist.
+    required: Option<Context>,
+    /// `None` for a delete.
+    expiry: Option<Expiry>,
+}
+
+impl WinnerOracle {
+    pub fn on_request(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        id: RequestId,
+        request: &ClientRequest,
+    ) {
+        let ClientOp::Put {
+            context,
+            value,
+            options,
+        } = &request.op
+        else {
+            return;
+        };
+        let required = match &options.condition {
+            Some(Condition::NoneMatch) => None,
+            // With another context, the write would not replace what it requires.
+            Some(Condition::NotModified(seen)) if context.0.covers(&seen.0) => Some(seen.clone()),
+            _ => return,
+        };
+        let needs = snapshot
+            .status(node)
+            .and_then(|status| requested_needs(&status, &request.key, &request.op));
+        let Some(needs) = needs.filter(|needs| needs.homes > needs.n / 2) else {
+            return;
+        };
+        let Some(write) = snapshot.truth.of_request(id) else {
+            return;
+        };
+
+        let contender = Contender {
+            write,
+            began_ns: snapshot.at_ns,
+            n: needs.n,
+            required,
+            expiry: (*value != Value::Tombstone).then_some(Expiry::NEVER),
+        };
+        self.pending
+            .insert((node, request.call), (request.key.clone(), contender));
+    }
+
+    /// `latest_wall` is the latest time that any node has had reason to assume.
+    pub fn on_reply(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        (node, call): (NodeId, CallId),
+        answer: Option<&Answer>,
+        (losses, latest_wall): (&Losses, WallTime),
+        findings: &mut Findings,
+    ) {
+        let (Some((key, mut new)), Some(answer)) = (self.pending.remove(&(node, call)), answer) else {
+            return;
+        };
+        let own = answer
+            .siblings
+            .versions()
+            .iter()
+            .find(|version| Some(version.dot) == answer.dot);
+        new.expiry = new.expiry.and(own.map(|version| version.expiry));
+        findings.count(Invariant::OneWinner, 1);
+
+        let keeps_one_value = findings.one_value.contains(&key);
+        let is_current = |winner: &Contender| {
+            winner.expiry.is_some_and(|expiry| !expiry.is_due(latest_wall))
+                && !snapshot.truth.is_seen_by_a_writer(winner.write)
+                && snapshot.truth.key_of(winner.write).is_some()
+                // There, a write also replaces what its client has not seen.
+                && !keeps_one_value
+        };
+        let winners = self.winners.get_or_default(key.clone());
+        winners.retain(|winner| winner.write != new.write);
+        let races = |old: &&Contender| {
+            (old.required.is_some() && old.required == new.required) || (is_current(old) && is_current(&new))
+        };
+
+        if let Some(old) = winners.iter().rfind(races) {
+            let since_ns = old.began_ns.min(new.began_ns);
+            let nodes = snapshot.processes.iter().map(|process| process.config.node);
+            if nodes
+                .filter(|node| losses.is_hit_since(since_ns, *node, &key))
+                .count()
+                > 1
+            {
+                findings.skip(Skip::DataLost);
+            } else if old.n != new.n
+                && snapshot
+                    .statuses()
+                    .any(|status| !status.cluster().props.is_empty())
+            {
+                findings.skip(Skip::ClusterChanged);
+            } else {
+                let facts = found(ViolationKind::Other, node, snapshot.at_ns)
+                    .key(&key)
+                    .write(new.write);
+                findings.add(Invariant::OneWinner, facts, || {
+                    let at = seconds(snapshot.at_ns);
+                    format!(
+                        "{node} told {} at {at} that it had won {key}, as {} was told before",
+                        new.write, old.write
+                    )
+                });
+            }
+        }
+
+        if winners.len() == WINNERS_MAX {
+            winners.remove(0);
+        }
+        winners.push(new);
+    }
+}
