@@ -245,6 +245,10 @@ fn withdrawn_access_stays_withdrawn_through_each_procedure() {
         cluster.assert_withdrawn_after(&format!("the restore of all nodes beside {source}"));
     }
 
+    change_members_and_certificates(&mut cluster);
+}
+
+fn change_members_and_certificates(cluster: &mut Cluster) {
     for (change, command) in [
         (
             format!("--join {}", cluster.host(4)),

@@ -107,10 +107,9 @@ impl Machines {
             }
             ClientOp::Touch(options) => {
                 let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
+                let touch = PutRequest::of_import(cx, request, key, needs, expires_at);
                 let ttl = options.ttl.unwrap_or(props.ttl);
-                let touch =
-                    PutRequest::of_import(cx, request, key, needs, expires_at).with_options(cx, options);
-                return self.start_touch(cx, caller, touch, ttl);
+                return self.start_touch(cx, caller, touch.with_options(cx, options), ttl);
             }
             ClientOp::Merge { siblings, options } => {
                 let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
@@ -123,6 +122,10 @@ impl Machines {
         let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
         write.condition.clone_from(&options.condition);
         let put = PutRequest::new(key, Arc::new(write), needs, expires_at).with_options(cx, options);
+        self.start_write(cx, caller, put)
+    }
+
+    fn start_write(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) -> Result<(), ClientError> {
         check_data_type(cx, &put).map_err(ClientError::Invalid)?;
 
         // Its candidates may all be unreachable, and this node none of them.

@@ -234,7 +234,7 @@ impl Machines {
             (ReadPurpose::Condition, Ok(_)) => self.put_if(cx, caller, put, &replies),
             (ReadPurpose::Touch(expiry), Ok(read)) => self.renew(cx, caller, put, read, &replies, expiry),
             (ReadPurpose::Condition | ReadPurpose::Touch(_), Err(error)) => {
-                self.fail_unread_change(cx, caller, &put, error)
+                self.fail_unread_change(cx, caller, &put, error);
             }
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
             // The read failed while this node was cut off. Its copy is probably stale and the homes are about

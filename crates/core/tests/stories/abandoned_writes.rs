@@ -15,6 +15,7 @@ fn a_first_attempt_does_not_return_after_its_retry_is_deleted() {
         cluster.put_as(1, 77, "milk", Context::EMPTY);
         cluster.start(1);
         let repeated = cluster.put_as(2, 77, "milk", Context::EMPTY.with_attempt(RequestId(77), number));
+        cluster.advance(SHORT);
         let context = cluster.reply(repeated).unwrap().as_ref().unwrap().context();
         cluster.delete_key(2, key(), context);
         cluster.advance(SHORT);

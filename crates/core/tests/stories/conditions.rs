@@ -1,11 +1,11 @@
-//! Tests that racing conditional writes have one winner. The key's homes are n1, n2 and n3, in that order.
+//! Tests that racing conditional writes have one winner.
 
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, WriteOptions};
 
-use crate::lab::TestCluster;
+use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
 
 fn create(cluster: &mut TestCluster, node: u64, name: &'static str, attempt: u32) -> CallId {
@@ -25,8 +25,19 @@ fn has_won(cluster: &TestCluster, call: CallId) -> bool {
     cluster.reply(call).unwrap().is_ok()
 }
 
-fn is_write(message: &Message) -> bool {
-    matches!(message, Message::Replica(ReplicaMessage::Write { .. }))
+/// Lets bob win while ann's write is only on the first home, which is cut off. Returns ann's call, and the homes.
+fn race_across_a_cut(cluster: &mut TestCluster) -> (CallId, [u64; 3]) {
+    let ring = cluster.status(1).cluster().ring.clone();
+    let homes = [0, 1, 2].map(|place| ring.read_homes(ring.partition(key().token()), 3)[place].0);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
+    let ann = create(cluster, homes[0], "ann", 0);
+    cluster.is_delayed = |_, _, _| false;
+    cluster.cut.insert(homes[0]);
+
+    let bob = create(cluster, homes[1], "bob", 0);
+    cluster.advance(4 * SHORT);
+    assert_eq!(cluster.values(bob), ["bob"]);
+    (ann, homes)
 }
 
 #[test]
@@ -47,18 +58,13 @@ fn of_simultaneous_callers_one_wins_and_the_others_store_nothing() {
 #[test]
 fn a_write_that_has_a_rival_does_not_win_by_a_retry() {
     let mut cluster = TestCluster::new(3);
-    cluster.is_delayed = |from, _, message| from == 1 && is_write(message);
-    let ann = create(&mut cluster, 1, "ann", 0);
-    cluster.cut.insert(1);
-    let bob = create(&mut cluster, 2, "bob", 0);
-    cluster.advance(4 * SHORT);
+    let (ann, _) = race_across_a_cut(&mut cluster);
     cluster.cut.clear();
     cluster.end_delays();
     cluster.advance(LONG);
     let again = [1, 3].map(|node| create(&mut cluster, node, "ann", 1));
     cluster.advance(LONG);
 
-    assert!(has_won(&cluster, bob));
     for call in again.into_iter().chain([ann]) {
         let error = cluster.reply(call).unwrap().as_ref().unwrap_err();
         assert!(
@@ -75,20 +81,15 @@ fn a_write_that_has_a_rival_does_not_win_by_a_retry() {
 fn a_home_that_has_lost_its_disk_does_not_vote_for_a_second_winner() {
     let mut cluster = TestCluster::new(3);
     cluster.advance(LONG);
-    cluster.is_delayed = |from, _, message| from == 1 && is_write(message);
     cluster.timeout = Some(6 * LONG);
-    let ann = create(&mut cluster, 1, "ann", 0);
-    cluster.cut.insert(1);
-    let bob = create(&mut cluster, 2, "bob", 0);
-    cluster.advance(4 * SHORT);
-    assert!(has_won(&cluster, bob));
+    let (ann, [_, second, third]) = race_across_a_cut(&mut cluster);
 
-    cluster.lose_disk(3);
-    cluster.cut = [2].into();
+    cluster.lose_disk(third);
+    cluster.cut = [second].into();
     cluster.advance(LONG);
     cluster.end_delays();
     cluster.advance(6 * LONG);
-    assert_eq!(cluster.disk(3).0, ["ann"]);
+    assert_eq!(cluster.disk(third).0, ["ann"]);
     assert!(!has_won(&cluster, ann));
 }
 

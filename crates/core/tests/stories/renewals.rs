@@ -37,6 +37,7 @@ fn a_touch_outranks_the_expiry_on_a_home_that_has_missed_it() {
     cluster.expiry_interval = Some(LONG / 10);
     cluster.restart(3);
     cluster.advance(LONG);
+    cluster.read_clocks(3);
     cluster.put_with(1, "session", living(Some(5)));
     cluster.cut.insert(3);
     touch(&mut cluster, 2, 25);

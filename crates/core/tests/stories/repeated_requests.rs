@@ -272,6 +272,7 @@ fn a_retry_that_finds_its_first_attempt_still_supersedes_the_second() {
             "milk",
             Context::EMPTY.with_attempt(RequestId(77), attempt),
         );
+        cluster.advance(crate::SHORT);
     }
     assert_eq!(cluster.disk(3).0, ["milk"]);
     let read = cluster.get(1, Quorum::Default);

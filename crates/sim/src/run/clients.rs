@@ -78,7 +78,6 @@ impl Simulator<'_> {
                 node,
                 key: ask.key.clone(),
                 needs: None,
-                had_notfound_ok: true,
                 ring: None,
                 is_get: matches!(ask.op, ClientOp::Get(_)),
                 is_delete: matches!(

@@ -59,22 +59,16 @@ impl From<&ForwardMessage> for proto::Forward {
                 keeps_expiry,
             } => {
                 let (request_high, request_low) = to_halves(request.0);
-                let Needs {
-                    n,
-                    total,
-                    homes,
-                    sloppy,
-                } = *needs;
                 let put = proto::ForwardedPut {
                     request_high,
                     request_low,
                     key: Some(key.into()),
                     context: Some(context_time::encode(context, *written_at)),
                     value: Some(value.into()),
-                    n: n.into(),
-                    w: total.into(),
-                    pw: homes.into(),
-                    strict: !sloppy,
+                    n: needs.n.into(),
+                    w: needs.total.into(),
+                    pw: needs.homes.into(),
+                    strict: !needs.sloppy,
                     time_left_ns: to_nanos(*time_left),
                     expiry: encode_expiry(*expiry),
                     read_counts: read_counts.as_ref().map(Into::into),

@@ -27,8 +27,6 @@ pub(crate) struct Call {
     pub key: Key,
     /// The required quorum, according to the node's bucket properties when the request arrived.
     pub needs: Option<Needs>,
-    /// Whether the bucket had `notfound_ok` at that time.
-    pub had_notfound_ok: bool,
     /// The node's ring when the request arrived.
     pub ring: Option<Ring>,
     pub is_get: bool,

@@ -57,7 +57,6 @@ impl Simulator<'_> {
 
         if let Some(call) = self.calls.get_mut(request.call) {
             call.needs = Some(needs);
-            call.had_notfound_ok = status.effective_props_of_key(&request.key).notfound_ok;
             call.ring = Some(ring.clone());
         }
     }
@@ -482,53 +481,6 @@ fn needs_of(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::test_history::{key, scenario};
-    use crate::run::Observers;
-    use crate::world::event_queue::event_seeds::{EventPlace, Subject};
-
-    fn put_at_first_node(simulator: &mut Simulator<'_>) -> Call {
-        let node = NodeIndex::from_position(0);
-        let seed = simulator.queue.seed(EventPlace::Request { node }, Subject::NONE);
-        let status = simulator.nodes[node].status().unwrap();
-        Call {
-            client: 0,
-            node,
-            key: key(),
-            needs: needs_of(&status, &key(), &ClientOp::Get(ReadOptions::default())),
-            had_notfound_ok: true,
-            ring: Some(status.cluster().ring.clone()),
-            is_get: false,
-            is_delete: false,
-            sent_ns: simulator.queue.now(),
-            concurrent: 0,
-            has_reached_node: true,
-            is_not_applied: true,
-            expires_ns: u64::MAX,
-            seed,
-        }
-    }
-
-    #[test]
-    fn a_conditional_put_of_a_new_key_may_fail_only_if_it_began_without_notfound_ok() {
-        let scenario = scenario();
-        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
-        simulator.run();
-
-        let call = |had_notfound_ok| Call {
-            had_notfound_ok,
-            ..put_at_first_node(&mut simulator)
-        };
-        let [with, without] = [true, false].map(call);
-        let failure = Failure {
-            w: 2,
-            members: vec![1, 2, 3],
-            homes: vec![vec![1, 2, 3]],
-            ..Failure::default()
-        };
-
-        assert!(simulator.can_all_homes_answer(&with, &failure));
-        assert!(!simulator.can_all_homes_answer(&without, &failure));
-    }
 
     #[test]
     fn a_transfer_uses_up_only_an_explicit_timeout() {

@@ -196,7 +196,7 @@ fn allows(
                     .all(|version| seen.0.contains(version.dot))
         }
         (Condition::NotModified(seen), Some(UnmetCondition::Modified)) => {
-            !may_be_found || *seen != state.context()
+            !state.is_empty() && *seen != state.context()
         }
         _ => false,
     }
