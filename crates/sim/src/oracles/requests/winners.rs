@@ -117,11 +117,13 @@ impl WinnerOracle {
         if let Some(old) = winners.iter().rfind(races) {
             let since_ns = old.began_ns.min(new.began_ns);
             let nodes = snapshot.processes.iter().map(|process| process.config.node);
-            if nodes
-                .filter(|node| losses.is_hit_since(since_ns, *node, &key))
-                .count()
-                > 1
-            {
+            // A disk that was restored before both writes can still have an old ring.
+            let is_lost = |node: &NodeId| {
+                losses.is_hit_since(since_ns, *node, &key) || losses.disk_lost_ns(*node).is_some()
+            };
+            let lost = nodes.filter(is_lost).count();
+            // A key with one home has no other disk.
+            if lost >= usize::from(old.n.min(2)) {
                 findings.skip(Skip::DataLost);
             } else if old.n != new.n
                 && snapshot

@@ -166,10 +166,10 @@ impl Simulator<'_> {
     /// succeed only if all homes can answer that get. Its outcome is unknown if it has met another write, or if an
     /// earlier attempt may have.
     fn note_failed_conditional_put(&mut self, call: &Call, failure: Failure, error: Option<&ClientError>) {
-        let is_retry = self
-            .clients
-            .truth()
-            .is_repeated(self.clients.ask(call.client).request);
+        let truth = self.clients.truth();
+        let OutgoingRequest { request, op, .. } = self.clients.ask(call.client);
+        let is_retry = matches!(op, ClientOp::Put { value, .. }
+            if truth.is_repeated(request) || truth.is_repeated(truth.own_request(request, &value)));
         let is_undecided = match error {
             Some(ClientError::QuorumUnmet { got: 0, .. }) if is_retry => true,
             _ => self
