@@ -1,4 +1,4 @@
-//! Black-box checkers for the five guarantees in the README. They know nothing about dots, version vectors or
+//! Black-box checkers for the README's first five guarantees. They know nothing about dots, version vectors or
 //! hints.
 //!
 //! Four guarantees are about data, and each kind of key has its own rules for them (`versions`,
