@@ -44,6 +44,13 @@ def test_the_examples_of_the_manual_run(cluster):
     exec(code, {"nodes": cluster.nodes})  # noqa: S102
 
 
+def test_the_recipes_of_the_manual_run(cluster):
+    manual = (Path(__file__).parents[2] / "docs/use/conditions.md").read_text()
+    code, clients = re.subn(r'Client\(".*?"\)', "Client(nodes)", "".join(re.findall(r"```python\n(.*?)```", manual, re.DOTALL)))
+    assert clients == 1
+    exec(code.replace('"counters"', '"limits"'), {"nodes": cluster.nodes})  # noqa: S102
+
+
 @both_clients
 def test_a_handle_removes_its_own_adds_and_spares_those_that_it_has_not_seen(connect, cluster, key):
     cart, other = (connect(cluster.nodes).set("b", key, bucket_type="sets") for _ in range(2))

@@ -14,7 +14,7 @@
 //! Each key has one client, which sends one request at a time. So every call must succeed, and every answer must
 //! match an in-memory map. A query must reflect the writes that were acknowledged five seconds before it. If an
 //! attempt of a conditional put gets no response, and the retry finds the condition false, that counts as the
-//! expected rejection.
+//! expected rejection. Only the keys of `races.rs` are shared.
 //!
 //! The simulator's checkers run too. They may use only the exemption `coordinator_failed`, for an attempt that
 //! the client then retries successfully.
@@ -23,6 +23,7 @@ mod costs;
 mod drawn;
 mod fork;
 mod plan;
+mod races;
 
 use std::cell::{Cell, RefCell};
 use std::io::Write;
@@ -40,16 +41,21 @@ use cartwheel_testkit::traffic::{DATA_TYPES, Worker};
 use tokio::time::Instant;
 
 use self::plan::{EVENTS, LAYOUTS, Layout};
+use self::races::Races;
 
 #[derive(Default)]
 struct Workers {
     idle: RefCell<Vec<Worker>>,
     count: Cell<u32>,
+    races: Races,
 }
 
 fn application(is_verified: Arc<AtomicBool>) -> App<Workers> {
     let app = App::new(Workers::default)
         .visit("step", async |v, workers| {
+            if v.random(8) == 0 {
+                workers.races.enter(v).await;
+            }
             let idle = workers.idle.borrow_mut().pop();
             let mut worker = idle.unwrap_or_else(|| {
                 let number = workers.count.replace(workers.count.get() + 1);
@@ -65,6 +71,7 @@ fn application(is_verified: Arc<AtomicBool>) -> App<Workers> {
             Ok(())
         })
         .finally(async move |v, workers| {
+            assert!(workers.races.has_any_been_decided(), "no race has had a winner");
             let mut workers = workers.idle.take();
             let checks = workers.iter_mut().map(|worker| worker.verify(v.client()));
             futures_util::future::try_join_all(checks)

@@ -66,6 +66,7 @@ mod pb_limits;
 mod pb_security;
 mod plain_data;
 mod procedures;
+mod races;
 mod recorded;
 mod refused;
 mod reload;

@@ -37,6 +37,23 @@ async fn a_write_expires_and_its_key_is_free_again() {
 }
 
 #[tokio::test]
+async fn a_touch_renews_a_value_and_never_creates_one() {
+    let cluster = TestCluster::start(3).await.expect("a cluster");
+    let sessions = cluster.client().bucket("sessions");
+    let hour = Duration::from_secs(3_600);
+    sessions.put("k", "ann").ttl(hour).await.expect("written");
+
+    assert!(sessions.touch("k").ttl(24 * hour).await.expect("renewed"));
+    let object = sessions.get("k").await.expect("read");
+    let expires = object.values().next().and_then(Content::expires);
+    assert!(expires > Some(SystemTime::now() + 23 * hour), "{expires:?}");
+
+    sessions.delete("k").await.expect("deleted");
+    assert!(!sessions.touch("k").ttl(hour).await.expect("answered"));
+    assert!(!sessions.get("k").await.expect("read").is_found());
+}
+
+#[tokio::test]
 async fn a_counter_expires_with_its_bucket_types_ttl_and_restarts_from_zero() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let props = Props {

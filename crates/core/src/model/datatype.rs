@@ -374,16 +374,17 @@ impl DataType {
         self.deferred.remove_completed(&self.clock);
     }
 
-    /// Returns the size of the content in bytes: elements, field names, assigned values and counts.
+    /// Returns the size of the content in bytes: elements, field names, assigned values, counts and removed totals.
     pub fn value_bytes(&self) -> u64 {
-        match &self.state {
+        let state = match &self.state {
             Form::Large(large) => large.totals().value_bytes,
             Form::Small(State::Counter(counter)) => counter.value_bytes(),
             Form::Small(State::Set(set)) => set.elements().map(|element| element.len() as u64).sum(),
             Form::Small(State::Map(map)) => map.value_bytes(),
             Form::Small(State::Hll(hll)) => hll.registers().len() as u64,
             Form::Small(State::GSet(set)) => set.elements().map(|element| element.len() as u64).sum(),
-        }
+        };
+        state + self.removed.value_bytes()
     }
 
     /// Returns a copy with `convert` applied to every element and register value, but not to field names.

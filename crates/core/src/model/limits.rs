@@ -1,7 +1,7 @@
 //! Limits on what a key remembers. Real nodes always use the defaults. The simulator lowers them, so that
 //! short runs reach them.
 
-use crate::model::datatype::{DEFERRED_MAX, REQUESTS_MAX};
+use crate::model::datatype::{DEFERRED_MAX, INHERITED_TOTALS_MAX, REQUESTS_MAX};
 
 /// The limits on a record's bookkeeping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub struct Limits {
     pub retries_max: usize,
     /// The maximum number of deferred removes in one value.
     pub deferred_max: usize,
+    /// The number of totals that the delete of a map keeps, although their actors have subtracted them.
+    pub totals_kept: usize,
     /// The request IDs that a count keeps beyond the usual ones, as requested by
     /// [`Update::Coordinate`](crate::Update::Coordinate).
     pub(crate) kept_ids: Option<KeptIds>,
@@ -27,6 +29,7 @@ impl Limits {
         request_ids_max: REQUESTS_MAX,
         retries_max: usize::MAX,
         deferred_max: DEFERRED_MAX,
+        totals_kept: INHERITED_TOTALS_MAX,
         kept_ids: None,
         logs_requests: false,
     };

@@ -224,7 +224,7 @@ fn lowest(fates: impl Iterator<Item = Fate>) -> Fate {
 fn fate_at(write: &Write, times: &Times) -> Fate {
     Fate::of(
         !write.has_expired(*times.end()),
-        !write.has_expired(*times.start()),
+        !write.has_expired(*times.start()) || write.may_live_until > *times.start(),
     )
 }
 

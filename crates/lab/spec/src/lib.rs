@@ -101,6 +101,8 @@ pub struct Write {
     pub times: Times,
     /// When the write expires, if it has a time to live.
     pub expires: Option<Time>,
+    /// The later expiry that some replicas may have, after a [touch](History::touch).
+    may_live_until: Time,
     /// The writes that the client had seen. Only these can be replaced or removed by this write, except
     /// that an assignment also replaces those in `base`.
     pub seen: Seen,
@@ -122,6 +124,7 @@ impl Write {
             action,
             times: time..=time,
             expires: None,
+            may_live_until: 0,
             base: seen.clone(),
             seen,
             is_certain: true,
@@ -195,6 +198,23 @@ impl History {
     pub fn push(&mut self, write: Write) -> Id {
         self.writes.push(write);
         self.writes.len() - 1
+    }
+
+    /// **A touch postpones the expiry of the values that it has found, and changes nothing else.** It is no write, so
+    /// it replaces nothing, and nothing that has been removed returns with it.
+    ///
+    /// `found` are the requests that have written those values. Unless `is_everywhere`, a replica may miss the renewal.
+    pub fn touch(&mut self, found: &[Name], now: Time, until: Time, is_everywhere: bool) {
+        for name in found {
+            let mut attempts = Vec::from_iter(self.writes.iter_mut().filter(|write| write.name == *name));
+            let is_certain = is_everywhere && attempts.len() == 1;
+            for write in &mut attempts {
+                write.may_live_until = write.may_live_until.max(until);
+                if is_certain && !write.has_expired(now) {
+                    write.expires = write.expires.map(|expires| expires.max(until));
+                }
+            }
+        }
     }
 
     /// Returns the writes, indexed by [`Id`].

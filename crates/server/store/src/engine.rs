@@ -135,7 +135,8 @@ impl RecordChange {
     fn adds_values(&self) -> bool {
         let value_bytes =
             |record: &Option<Record>| record.as_ref().map_or(0, |record| record.siblings.value_bytes());
-        value_bytes(&self.now) > value_bytes(&self.before)
+        self.now.as_ref().is_some_and(|now| now.siblings.is_found())
+            && value_bytes(&self.now) > value_bytes(&self.before)
     }
 
     /// Estimates the size of the record that the batch replaces, with its index entries.

@@ -43,6 +43,9 @@ pub const REQUESTS_MAX: usize = 256;
 /// The number of requests that a count can keep while its node is out of contact with a member.
 pub const KEPT_REQUESTS_MAX: usize = 4_096;
 
+/// The size of a count without its requests.
+pub(super) const COUNT_BYTES: u64 = 16;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counter(pub BTreeMap<Actor, Count>);
 
@@ -113,7 +116,7 @@ impl Counter {
     pub(super) fn value_bytes(&self) -> u64 {
         self.0
             .values()
-            .map(|count| 16 + 10 * count.recent.len() as u64)
+            .map(|count| COUNT_BYTES + 10 * count.recent.len() as u64)
             .sum()
     }
 

@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::hash::{Hash, Hasher};
 
-use super::counter::CountPrefix;
+use super::counter::{COUNT_BYTES, CountPrefix};
 use super::{
     Counter, DataType, DeferredRemovals, Field, FieldValue, Form, Kind, Map, Refusal, RequestLog, State,
 };
@@ -103,12 +103,32 @@ impl RemovedCounts {
         )
     }
 
-    pub(crate) fn bytes(&self) -> u64 {
-        self.totals().map_or(0, Totals::bytes)
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.totals()
+            .map_or(0, |totals| totals.bytes(PART_BYTES, PART_BYTES + NODE_BYTES))
+    }
+
+    /// Counts a total and a field as a counter and a map count theirs.
+    #[inline]
+    pub(crate) fn value_bytes(&self) -> u64 {
+        self.totals().map_or(0, |totals| totals.bytes(COUNT_BYTES, 0))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.totals().map_or(0, |totals| totals.dots().len())
+    }
+
+    /// Drops the totals of the actors that `copy`, from another copy of the same version, has forgotten.
+    pub(crate) fn forget_with(&mut self, copy: &Self) {
+        if self.0 != copy.0 {
+            let dots = copy.totals().map(Totals::dots).unwrap_or_default();
+            let actors: BTreeSet<Actor> = dots.iter().map(|dot| dot.actor).collect();
+            self.retain(&|dot| actors.contains(&dot.actor));
+        }
     }
 
     /// Drops the totals of `actor`, which has subtracted them, and whose later counts replace all earlier ones.
-    pub(super) fn forget(&mut self, actor: Actor) {
+    pub(crate) fn forget(&mut self, actor: Actor) {
         self.retain(&|dot| dot.actor != actor);
     }
 
@@ -213,11 +233,11 @@ impl Totals {
         }
     }
 
-    fn bytes(&self) -> u64 {
+    fn bytes(&self, count_bytes: u64, field_bytes: u64) -> u64 {
         let of_field = |(field, totals): (&Field, &Self)| {
-            PART_BYTES + NODE_BYTES + field.name.len() as u64 + totals.bytes()
+            field_bytes + field.name.len() as u64 + totals.bytes(count_bytes, field_bytes)
         };
-        PART_BYTES * self.counts.len() as u64 + self.fields.iter().map(of_field).sum::<u64>()
+        count_bytes * self.counts.len() as u64 + self.fields.iter().map(of_field).sum::<u64>()
     }
 
     /// Calls `visit` with the path and the totals of each counter.

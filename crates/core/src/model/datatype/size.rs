@@ -43,7 +43,7 @@ impl DataType {
             + MEMORY_FACTOR * self.deferred_bytes()
             + DOT_BYTES * dots as u64
             + self.log.memory_bytes()
-            + self.removed.bytes()
+            + self.removed.memory_bytes()
     }
 
     fn deferred_bytes(&self) -> u64 {

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Record, UpdateError, Write, WriteContent};
-use crate::model::datatype::{CountRemoval, Edit, MergedValue, Mutation, RemovedCounts};
+use crate::model::datatype::{CountRemoval, Edit, Kind, MergedValue, Mutation, RemovedCounts};
 use crate::model::limits::Limits;
 use crate::model::time::WallTime;
 use crate::model::version::{
@@ -73,10 +73,13 @@ impl Record {
         self.last_dot = Some(dot);
         self.stamp = None;
 
-        let state = self
+        let mut state = self
             .siblings
             .with(version, settings.policy)
             .without_values_behind_tombstone(settings.policy);
+        if matches!(&write.value, WriteContent::Changed(mutation) if mutation.op.kind() == Kind::Map) {
+            state = state.without_totals_of(dot.actor, settings.limits.totals_kept);
+        }
         let before = core::mem::replace(&mut self.siblings, state);
         if settings.policy != Policy::KeepSiblings {
             self.prune_winner(dot, &before, settings)?;

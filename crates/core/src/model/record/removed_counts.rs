@@ -2,7 +2,7 @@
 
 use super::{Record, Write};
 use crate::model::datatype::{DeferredRemovals, Kind, MergedValue, Refusal, RemovedCounts};
-use crate::model::version::{Siblings, Value, VersionVector};
+use crate::model::version::{Actor, Siblings, Value, Version, VersionVector};
 
 impl Record {
     /// Returns the totals for the version of `write`, which has the causal history `past`.
@@ -63,6 +63,25 @@ impl Siblings {
         removed.limit(seen);
         let deferred = deferred.after_delete(removed.deferred(), seen);
         removed.with_deferred(deferred)
+    }
+
+    /// Drops the totals of `actor`, whose new version has subtracted them, from each sibling that has more than `kept`.
+    ///
+    /// Every update would otherwise process and copy them. Fewer totals stay, because that version can expire before a
+    /// concurrent one arrives that still has the counts.
+    pub(super) fn without_totals_of(self, actor: Actor, kept: usize) -> Self {
+        let has_many = |version: &Version| version.removed.len() > kept;
+        if !self.versions().iter().any(has_many) {
+            return self;
+        }
+
+        self.map(|version| {
+            let mut version = version.clone();
+            if has_many(&version) {
+                version.removed.forget(actor);
+            }
+            version
+        })
     }
 
     /// Returns whether this state covers all the versions in `context`.

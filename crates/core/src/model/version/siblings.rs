@@ -52,8 +52,9 @@ impl Value {
 
 /// The result of one write.
 ///
-/// A version is immutable, with three exceptions: its causal history absorbs the versions that lose to it by
-/// timestamp, a renewal postpones its expiry, and its value becomes a tombstone when it expires.
+/// A version is immutable, with four exceptions: its causal history absorbs the versions that lose to it by
+/// timestamp, a renewal postpones its expiry, its value becomes a tombstone when it expires, and it forgets the
+/// totals that have been subtracted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
     /// The unique name of the write.
@@ -92,7 +93,7 @@ impl Version {
             Value::DataType(value) => value.memory_bytes(),
             value => value.bytes(),
         };
-        value + self.removed.bytes()
+        value + self.removed.memory_bytes()
     }
 
     /// Returns the highest counter of `actor` in the dot, the causal history and the data type's clock.
@@ -317,10 +318,11 @@ impl Siblings {
         self.versions().iter().map(Version::memory_bytes).sum()
     }
 
-    /// Returns the total size of the values, in bytes.
+    /// Returns the total size of the values, and of the totals of the counts that they have removed, in bytes.
     #[inline]
     pub fn value_bytes(&self) -> u64 {
-        self.versions().iter().map(|version| version.value.bytes()).sum()
+        let bytes = |version: &Version| version.value.bytes() + version.removed.value_bytes();
+        self.versions().iter().map(bytes).sum()
     }
 
     /// Returns whether there are several values, and their total size exceeds both `bytes_max` and `before`,
@@ -378,7 +380,7 @@ impl Siblings {
     }
 
     /// Maps each version. `change` must keep the dot, and must not add to the causal history.
-    pub(super) fn map(&self, change: impl Fn(&Version) -> Version) -> Self {
+    pub(crate) fn map(&self, change: impl Fn(&Version) -> Version) -> Self {
         Self(self.versions().iter().map(change).collect())
     }
 
@@ -471,11 +473,12 @@ impl Siblings {
     }
 
     /// Joins each causal history with that of the copy in `other`, which may have won against versions and
-    /// attempts that ours has not encountered.
+    /// attempts that ours has not encountered. That copy may also have forgotten some totals.
     fn with_pasts_of_copies(mut versions: Vec<Version>, other: &Self) -> Self {
         for ours in &mut versions {
             if let Some(theirs) = other.by_dot(ours.dot) {
                 ours.past.join(&theirs.past);
+                ours.removed.forget_with(&theirs.removed);
             }
         }
         Self(Arc::from(versions))

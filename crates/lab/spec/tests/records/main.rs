@@ -107,6 +107,16 @@ fn short_histories_of_many_retries_follow_the_specification() {
     check_all(seeds_or(0..1_000), steps::retried_history);
 }
 
+#[test]
+fn short_histories_with_touches_follow_the_specification() {
+    check_all(seeds_or(0..400), steps::renewed_history);
+}
+
+#[test]
+fn short_histories_of_a_large_deleted_map_follow_the_specification() {
+    check_all(seeds_or(0..100), steps::large_map_history);
+}
+
 /// Only about one short history in 30,000 hits this case.
 #[test]
 fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value_back() {

@@ -57,6 +57,16 @@ pub enum Step {
         client: usize,
         at: usize,
     },
+    /// Renews what the node has. All nodes may be synced before and after that.
+    Touch {
+        at: usize,
+        ttl: u64,
+        is_everywhere: bool,
+    },
+    /// From now on, an update without a time to live keeps the expiry of its data type.
+    KeepExpiries,
+    /// From now on, a tombstone keeps no totals that have been subtracted.
+    ForgetTotals,
     Sync {
         from: usize,
         to: usize,
@@ -266,6 +276,43 @@ pub fn retried_history(seed: u64) -> (Setup, Vec<Step>) {
         }
     }
     (dice.setup(Subject::DataType(kind)), steps)
+}
+
+/// Returns a short history with touches, in which updates keep expiries.
+pub fn renewed_history(seed: u64) -> (Setup, Vec<Step>) {
+    let (setup, mut steps) = short_history(seed);
+    let mut dice = Dice::new(!seed);
+    for _ in 0..10 {
+        let touch = Step::Touch {
+            at: dice.below(HOMES),
+            ttl: dice.pick(&[2, 8, 30]),
+            is_everywhere: dice.below(3) == 0,
+        };
+        steps.insert(dice.below(steps.len()), touch);
+    }
+    steps.insert(0, Step::KeepExpiries);
+    (setup, steps)
+}
+
+/// Returns 40 steps that count in a map and delete it, as if it had very many counters.
+pub fn large_map_history(seed: u64) -> (Setup, Vec<Step>) {
+    let mut dice = Dice::new(seed);
+    dice.ttl_quarters = 0;
+    dice.weights = [2, 8, 3, 0, dice.pick(&[0, 2]), 5, 0, 1, dice.pick(&[0, 1]), 1, 0];
+
+    let mut steps = vec![Step::ForgetTotals];
+    steps.extend((0..40).map(|_| dice.step()));
+    for step in &mut steps {
+        if let Step::Write {
+            what: What::Usual(choice),
+            ..
+        } = step
+        {
+            // The counter, that of the inner map, and a register.
+            *choice = dice.pick(&[0, 0, 160, 8]);
+        }
+    }
+    (dice.setup(Subject::DataType(Kind::Map)), steps)
 }
 
 /// Returns many short episodes on the same records. Restarts are rare, nothing is reaped, and one home is

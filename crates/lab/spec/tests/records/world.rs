@@ -63,6 +63,8 @@ pub struct World {
     /// How often a node has started without an actor, after a restart or a handoff.
     starts: usize,
     unread_deletes: usize,
+    keeps_expiries: bool,
+    limits: Limits,
 }
 
 impl World {
@@ -74,6 +76,9 @@ impl World {
         history.logs_requests = setup.steps_without_logs == 0;
         history.retries_remembered = setup.retries_max;
         history.receipts_remembered = RECEIPTS_MAX;
+        let mut limits = Limits::default();
+        limits.request_ids_max = setup.request_ids_max;
+        limits.retries_max = setup.retries_max;
         Self {
             setup,
             nodes: Default::default(),
@@ -84,6 +89,8 @@ impl World {
             is_away: false,
             starts: HOMES + 1,
             unread_deletes: 0,
+            keeps_expiries: false,
+            limits,
         }
     }
 
@@ -115,6 +122,13 @@ impl World {
                 let request = request.clone();
                 self.execute(up(at), &request, if client > 0 { request.retries } else { 0 });
             }
+            Step::Touch {
+                at,
+                ttl,
+                is_everywhere,
+            } => self.touch(up(at), ttl, is_everywhere),
+            Step::KeepExpiries => self.keeps_expiries = true,
+            Step::ForgetTotals => self.limits.totals_kept = 0,
             Step::Sync { from, to } => self.sync(up(from), up(to)),
             Step::Sweep { at } => self.sweep(up(at)),
             Step::Stamp { at } => self.stamp(up(at)),
@@ -177,27 +191,56 @@ impl World {
     }
 
     fn apply(&mut self, at: usize, update: &Update) {
-        let mut limits = Limits::default();
-        limits.request_ids_max = self.setup.request_ids_max;
-        limits.retries_max = self.setup.retries_max;
-        if let Ok((record, _)) = update.apply_within(self.nodes[at].record.as_ref(), &limits) {
+        if let Ok((record, _)) = update.apply_within(self.nodes[at].record.as_ref(), &self.limits) {
             self.nodes[at].record = record;
         }
     }
 
-    fn sync(&mut self, from: usize, to: usize) {
-        let siblings = self.state(from);
+    fn merge(&mut self, at: usize, siblings: Siblings) {
         if !siblings.is_empty() {
-            self.apply(
-                to,
-                &Update::Merge {
-                    siblings,
-                    hint_home: None,
-                    policy: self.policy(),
-                    writer: None,
-                },
-            );
+            let merge = Update::Merge {
+                siblings,
+                hint_home: None,
+                policy: self.policy(),
+                writer: None,
+            };
+            self.apply(at, &merge);
         }
+    }
+
+    fn touch(&mut self, at: usize, ttl: u64, is_everywhere: bool) {
+        if is_everywhere {
+            self.sync_all();
+        }
+
+        let until = self.now + ttl * TICK;
+        let state = self.state(at);
+        let read = state.expired(WallTime(self.now));
+        let values = read
+            .versions()
+            .iter()
+            .filter(|version| version.value != Value::Tombstone);
+        let found = Vec::from_iter(values.map(|version| version.request.0));
+        self.history.touch(&found, self.now, until, is_everywhere);
+        self.merge(at, state.renewed(WallTime(self.now), Expiry(WallTime(until))));
+
+        if is_everywhere {
+            self.sync_all();
+        }
+    }
+
+    /// Returns the expiry that a read at the node shows for its data type, if it has one that expires.
+    fn expiry_of_data_type(&self, at: usize) -> Option<u64> {
+        let read = self.state(at).expired(WallTime(self.now));
+        let values = read
+            .versions()
+            .iter()
+            .filter(|version| matches!(version.value, Value::DataType(_)));
+        Some(values.map(|version| version.expiry).max()?.time()?.0)
+    }
+
+    fn sync(&mut self, from: usize, to: usize) {
+        self.merge(to, self.state(from));
         let known = self.nodes[from].knows.clone();
         self.nodes[to].knows.union_with(&known);
     }
@@ -255,6 +298,8 @@ impl World {
             .unwrap_or_default()
             .context;
         let expires = request.ttl.map(|ttl| self.now + ttl * TICK);
+        let keeps_expiry = self.keeps_expiries && is_change && expires.is_none();
+        let kept = self.expiry_of_data_type(at).filter(|_| keeps_expiry);
         let write = Write {
             request: id,
             context: context.with_attempt(id, attempt),
@@ -270,7 +315,7 @@ impl World {
                 .and_then(|read| read.counts.clone()),
             is_exact: true,
             condition: None,
-            keeps_expiry: false,
+            keeps_expiry,
         };
         let number = at as u64 + 1;
         let boot = self.nodes[at].boot + 1;
@@ -303,7 +348,7 @@ impl World {
 
         let mut write = cartwheel_spec::Write::new(request.name, request.action.clone(), self.now);
         write.attempt = attempt;
-        write.expires = expires;
+        write.expires = expires.or(kept);
         let knows = &mut self.nodes[at].knows;
         let seen = request.read.as_ref().map(|read| read.seen.clone());
         if is_change {

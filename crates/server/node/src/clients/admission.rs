@@ -3,7 +3,7 @@
 //! A get first reserves a guess, and tells the core how large a value that allows. The core drops a larger one and
 //! reports its size, and the get is repeated once that much is reserved. So a wrong guess costs time, but no memory.
 
-use cartwheel_core::{ClientError, ClientOp, Key, Overload};
+use cartwheel_core::{ClientError, ClientOp, Overload};
 use cartwheel_riak::serve::{Failure, Reply, Step};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -143,8 +143,10 @@ impl ClientConnection {
         // A write cannot be repeated, so it goes by what the store knows. The reservation of a large body covers the
         // value that it replaces.
         let is_small = op_bytes < cartwheel_store::LARGE_RECORD_BYTES as u64;
-        let stored_bytes = self.likely_size(&step.key).filter(|_| is_small);
-        let bytes = built_bytes + COPIES * stored_bytes.unwrap_or(0);
+        let mut bytes = built_bytes;
+        if is_small && self.api.inspector.may_be_large(&step.key) {
+            bytes += COPIES * with_margin(self.api.bodies.body_bytes_max);
+        }
         if bytes <= UNCHARGED_BYTES {
             return self.call(step, began).await;
         }
@@ -154,24 +156,9 @@ impl ClientConnection {
         self.call(step, received_at).await
     }
 
-    /// Returns a size for the value of `key`, if this node has stored a large one.
-    pub(crate) fn likely_size(&self, key: &Key) -> Option<usize> {
-        let is_large = self.api.inspector.may_be_large(key);
-        is_large.then(|| with_margin(self.api.bodies.body_bytes_max))
-    }
-
     async fn read(&self, step: Step, began: Instant) -> Result<Reply, Failure> {
         let mut sent_at = began;
-        let mut reserved = match self.likely_size(&step.key) {
-            Some(bytes) => {
-                let has_waited_in_vain = self.memory.reserve(COPIES * bytes).await.is_err();
-                sent_at = received_at(&step, began);
-                // The value may have become small.
-                if has_waited_in_vain { 0 } else { COPIES * bytes }
-            }
-            None => self.memory.guess(&self.api.bodies.budget),
-        };
-
+        let mut reserved = self.memory.guess(&self.api.bodies.budget);
         for _ in 0..READS_MAX {
             let limited = step
                 .clone()
@@ -183,9 +170,6 @@ impl ClientConnection {
                 self.memory.settle(COPIES * bytes as usize);
                 return result;
             };
-            if reserved == 0 {
-                break;
-            }
 
             reserved = COPIES * with_margin(bytes);
             self.memory.reserve(reserved).await?;

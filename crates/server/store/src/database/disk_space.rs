@@ -167,6 +167,9 @@ impl AllowedUpdates {
             | Update::Confirm
             | Update::DeleteReaped(_)
             | Update::CheckAge(_) => Self::Removals,
+            Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } if !siblings.is_found() => {
+                Self::Deletes
+            }
             _ if update.value_bytes() == 0 => Self::Deletes,
             _ => Self::Everything,
         }

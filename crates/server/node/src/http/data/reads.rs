@@ -22,12 +22,9 @@ impl ClientConnection {
 
     /// Reads the first keys, as many as fit in an empty page, but at least one.
     pub(super) async fn read_first(&self, gets: &[(Key, ReadOptions)]) -> Result<Vec<Answer>, AdminError> {
-        let mut bytes = match self.likely_size(&gets[0].0) {
-            Some(bytes) => bytes,
-            None => match self.read_within(gets, PAGE_BYTES_MAX).await? {
-                Batch::Read(answers) => return Ok(answers),
-                Batch::FirstNeeds(bytes) => with_margin(bytes),
-            },
+        let mut bytes = match self.read_within(gets, PAGE_BYTES_MAX).await? {
+            Batch::Read(answers) => return Ok(answers),
+            Batch::FirstNeeds(bytes) => with_margin(bytes),
         };
 
         loop {
@@ -54,7 +51,7 @@ impl ClientConnection {
     /// Gives each key an equal share of `room`, and reads those again that have turned out to need more.
     async fn read_within(&self, gets: &[(Key, ReadOptions)], room: usize) -> Result<Batch, AdminError> {
         // Large values would only be read to be dropped.
-        let is_large = |(key, _): &(Key, ReadOptions)| self.likely_size(key).is_some();
+        let is_large = |(key, _): &(Key, ReadOptions)| self.api.inspector.may_be_large(key);
         let gets = &gets[..gets.len().min(CALLS_MAX)];
         let gets = &gets[..gets.iter().position(is_large).unwrap_or(gets.len()).max(1)];
 
