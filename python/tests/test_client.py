@@ -1,5 +1,6 @@
 """Runs the same client calls against real nodes and in a simulation, and tests retries."""
 
+import dataclasses
 import os
 import socket
 import subprocess
@@ -118,6 +119,20 @@ def test_an_update_keeps_the_expiry_of_its_content(client):
     client.update("b", "session", lambda _: old, w="all")
     [new] = client.get("b", "session").contents
     assert abs(new.expires - old.expires).total_seconds() < 60
+
+
+def test_an_update_keeps_a_touch_since_its_read_unless_it_sets_a_time(client):
+    def renewing(result):
+        return lambda _: client.touch("b", "renewed", ttl=7200, w="all") and result
+
+    client.put("b", "renewed", "x", ttl=3600, w="all")
+    [old] = client.get("b", "renewed").contents
+    client.update("b", "renewed", renewing("y"), w="all")
+    [new] = client.get("b", "renewed").contents
+    assert (new.expires - old.expires).total_seconds() >= 3600
+
+    client.update("b", "renewed", renewing(dataclasses.replace(new, expires=old.expires)), w="all")
+    assert client.get("b", "renewed").contents[0].expires == old.expires
 
 
 def test_a_value_expires_and_its_sibling_stays(client):

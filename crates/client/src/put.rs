@@ -134,10 +134,11 @@ impl Put {
         }
     }
 
-    /// Keeps the bucket's time to live from replacing the expiry of a content that was read.
+    /// Keeps the expiry of a content that was read, or a later one that a touch has set since.
     fn keep_expiry(&mut self) {
         if let Some(time_us) = self.expires_at_us {
             self.message.expires_at = Some(time_us);
+            self.message.keep_expiry = Some(true);
         } else if self.is_copy && self.message.vclock.is_some() {
             self.message.ttl = Some(0);
         }

@@ -29,12 +29,14 @@ def inherit(new: Content, format: Format, siblings: Sequence[Content]) -> Conten
 
     # The new value stands for all siblings, so it must last as long as any of them.
     expiries = [sibling.expires for sibling in siblings if sibling.expires]
+    expires = max(expiries) if len(expiries) == len(siblings) else None
     return replace(
         new,
         meta=_meta(new, siblings),
         indexes=_indexes(new, siblings),
         links=new.links or tuple(dict.fromkeys(link for sibling in siblings for link in sibling.links)),
-        expires=new.expires or (max(expiries) if len(expiries) == len(siblings) else None),
+        expires=new.expires or expires,
+        _read_expires=new._read_expires if new.expires else expires,
     )
 
 

@@ -70,6 +70,7 @@ class Content:
     """The number of fields that a read does not show as they were written, because HTTP cannot carry them."""
     links: Sequence[Link] = ()
     _is_read: bool = field(default=False, compare=False, repr=False)
+    _read_expires: datetime | None = field(default=None, compare=False, repr=False)
 
     @classmethod
     def of(cls, value: Any) -> "Content":
@@ -275,17 +276,19 @@ def _content_of(headers: dict[str, str], value: bytes) -> Content:
                 indexes[name.removeprefix(_INDEX)] = _terms(name, _text(raw).split(", "))
     encoding = headers.get("content-encoding", "identity")
     links = _LINK.findall(headers.get("link", ""))
+    expires = _expiry_of(headers)
     return Content(
         value,
         _text(headers.get("content-type", BINARY)),
         meta,
         indexes,
-        _expiry_of(headers),
+        expires,
         None if encoding == "identity" else _text(encoding),
         omitted=int(headers.get("x-cartwheel-omitted", 0)),
         altered=int(headers.get("x-cartwheel-altered", 0)),
         links=tuple(Link(*(unquote(part, errors="surrogateescape") for part in link)) for link in links),
         _is_read=True,
+        _read_expires=expires,
     )
 
 

@@ -403,4 +403,6 @@ def _write_query(options: Options, content: Content, *, is_rewrite: bool) -> str
 
     expires = content.expires.astimezone(UTC)
     time_us = max((expires - EPOCH) // timedelta(microseconds=1), EXPIRES_MIN_US)
-    return query_of(options, WRITE_OPTIONS, more=f"expires_at={time_us}")
+    # A touch may have renewed the value since it was read.
+    keep = "&keep_expiry=true" if is_rewrite and content.expires == content._read_expires else ""
+    return query_of(options, WRITE_OPTIONS, more=f"expires_at={time_us}{keep}")

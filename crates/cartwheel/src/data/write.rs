@@ -242,7 +242,7 @@ impl Attributes {
 
         // The bucket's time to live must not end a value that had no expiry.
         self.expiry.get_or_insert(match metadata.expires_at {
-            Some(time) => format!("expires_at={time}"),
+            Some(time) => format!("expires_at={time}&keep_expiry=true"),
             None => "ttl=0".to_owned(),
         });
         Ok(())

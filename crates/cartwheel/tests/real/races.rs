@@ -61,6 +61,19 @@ fn on_a_healthy_cluster_each_race_has_one_winner() {
 }
 
 #[test]
+fn a_winner_replaces_the_versions_that_its_condition_names() {
+    let cluster = Cluster::of_three();
+    let nodes = addresses(&cluster);
+    let path = "/buckets/races/keys/k";
+    assert_eq!(race(&nodes, "PUT", path, &[("If-None-Match", "*")]), 1);
+
+    let read = get(nodes[0], path).expect("a response");
+    let condition = ("X-Riak-If-Not-Modified", read.vclock().expect("a context"));
+    assert_eq!(race(&nodes, "PUT", path, &[condition]), 1);
+    assert_eq!(get(nodes[0], path).expect("a response").status, 200);
+}
+
+#[test]
 #[ignore = "second tier: slow"]
 fn no_race_has_two_winners_through_kills_pauses_and_a_lost_disk() {
     let mut cluster = Cluster::of_size(5, |_| String::new());

@@ -48,6 +48,24 @@ async fn a_touch_renews_a_value_and_never_creates_one() {
     let expires = object.values().next().and_then(Content::expires);
     assert!(expires > Some(SystemTime::now() + 23 * hour), "{expires:?}");
 
+    assert!(
+        sessions
+            .touch("k")
+            .ttl(48 * hour)
+            .w(Quorum::All)
+            .await
+            .expect("renewed")
+    );
+    let content = object.values().next().expect("a value").clone();
+    sessions
+        .put("k", content)
+        .context(object.context)
+        .await
+        .expect("written");
+    let object = sessions.get("k").await.expect("read");
+    let expires = object.values().next().and_then(Content::expires);
+    assert!(expires > Some(SystemTime::now() + 47 * hour), "{expires:?}");
+
     sessions.delete("k").await.expect("deleted");
     assert!(!sessions.touch("k").ttl(hour).await.expect("answered"));
     assert!(!sessions.get("k").await.expect("read").is_found());

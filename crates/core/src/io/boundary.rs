@@ -252,6 +252,9 @@ pub struct WriteOptions {
     pub ttl: Option<u32>,
     /// The time at which the value of a [`ClientOp::Put`] expires. Overrides the time to live.
     pub expires_at: Option<Expiry>,
+    /// Whether the value of a [`ClientOp::Put`] lives at least as long as the expiring values that it replaces, which
+    /// a touch may have renewed since they were read.
+    pub keeps_expiry: bool,
     /// For a delete, the totals of the counters that its context covers. [`Answer::delete`] sets them. Without them, the delete of a counter
     /// or map is refused if the coordinator cannot work them out.
     pub read_counts: Option<RemovedCounts>,
@@ -272,6 +275,7 @@ impl Default for WriteOptions {
             condition: None,
             ttl: None,
             expires_at: None,
+            keeps_expiry: false,
             read_counts: None,
             is_ordered: false,
         }

@@ -90,7 +90,8 @@ pub struct Write {
     pub is_exact: bool,
     /// What the stored state must be like. It is judged at `expiry_cutoff`, which the coordinator sets.
     pub condition: Option<Condition>,
-    /// Whether `expiry` applies only if the operation creates its data type, which otherwise keeps its own.
+    /// For an operation, whether `expiry` applies only if it creates its data type, which otherwise keeps its own.
+    /// For a value, see [`WriteOptions::keeps_expiry`](crate::WriteOptions::keeps_expiry).
     pub keeps_expiry: bool,
 }
 

@@ -185,7 +185,7 @@ fn write_of_value(
         read_counts: options.read_counts.clone(),
         is_exact: false,
         condition: None,
-        keeps_expiry: false,
+        keeps_expiry: options.keeps_expiry,
         expiry_cutoff: None,
     }
 }

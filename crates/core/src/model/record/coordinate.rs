@@ -134,12 +134,20 @@ impl Record {
             removed: self
                 .counts_removed_by(write, &past)
                 .map_err(UpdateError::Mutation)?,
+            expiry: self.expiry_of_value(write, &past),
             past,
             request: write.request,
             written_at: self.time_of(write, settings.policy),
             value: value.clone(),
-            expiry: write.expiry,
         })
+    }
+
+    fn expiry_of_value(&self, write: &Write, past: &VersionVector) -> Expiry {
+        let versions = self.siblings.versions().iter();
+        let kept = versions.filter(|version| write.keeps_expiry && past.contains(version.dot));
+        kept.map(|version| version.expiry)
+            .filter(|expiry| *expiry != Expiry::NEVER)
+            .fold(write.expiry, Expiry::max)
     }
 
     /// Returns the receipts in the context of `write`, and those of the versions that its causal history `past`

@@ -41,6 +41,7 @@ fn client_op(g: &mut Gen) -> ClientOp {
         expires_at: None,
         read_counts: any::<bool>(g).then(|| super::datatype::removed_counts(g)),
         is_ordered: any(g),
+        keeps_expiry: any(g),
     };
     if any(g) && any(g) {
         return ClientOp::Touch(options);

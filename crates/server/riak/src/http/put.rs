@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, Condition, Key, ReadOptions, WriteOptions};
 use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, LOCATION};
 
@@ -52,10 +52,15 @@ impl Put {
         let key = key.map(|key| path.key(&key)).transpose()?;
         // The request's ID is not known yet, so a generated key is represented by that of ID 0.
         let indexed_key = key_or_generated(&path, key.as_ref(), RequestId(0))?;
+        let context = match (fields::context(head.headers, fields::VCLOCK)?, &options.condition) {
+            (Some(context), _) => context,
+            (None, Some(Condition::NotModified(named))) => named.clone(),
+            (None, _) => Context::EMPTY,
+        };
         let put = Self {
             path,
             key,
-            context: fields::context(head.headers, fields::VCLOCK)?.unwrap_or_default(),
+            context,
             attempt: attempt(head.headers)?,
             expires_at_us: head.query.expires_at_us()?,
             content: fields::content(&indexed_key, head.headers)?,

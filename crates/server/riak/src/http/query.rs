@@ -111,6 +111,7 @@ impl<'a> Query<'a> {
             condition: None,
             ttl: self.ttl()?,
             expires_at: None,
+            keeps_expiry: self.switch("keep_expiry")?.unwrap_or(false),
             read_counts: None,
             is_ordered: false,
         })

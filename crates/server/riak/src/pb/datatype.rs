@@ -138,6 +138,7 @@ impl DtUpdate {
                 condition: None,
                 ttl: request.ttl,
                 expires_at: None,
+                keeps_expiry: false,
                 read_counts: None,
                 is_ordered: false,
             },

@@ -60,6 +60,7 @@ impl Put {
             condition: condition(&request, &context),
             ttl: request.ttl,
             expires_at: None,
+            keeps_expiry: request.keep_expiry(),
             read_counts: None,
             is_ordered: false,
         };

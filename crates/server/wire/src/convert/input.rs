@@ -311,6 +311,7 @@ impl From<&WriteOptions> for proto::Put {
             expires_at: _,
             read_counts,
             is_ordered,
+            keeps_expiry,
         } = options;
 
         Self {
@@ -326,6 +327,7 @@ impl From<&WriteOptions> for proto::Put {
             ttl: *ttl,
             read_counts: read_counts.as_ref().map(Into::into),
             is_ordered: *is_ordered,
+            keeps_expiry: *keeps_expiry,
         }
     }
 }
@@ -346,6 +348,7 @@ impl TryFrom<proto::Put> for WriteOptions {
             ttl,
             read_counts,
             is_ordered,
+            keeps_expiry,
         } = put;
 
         Ok(Self {
@@ -360,6 +363,7 @@ impl TryFrom<proto::Put> for WriteOptions {
             expires_at: None,
             read_counts: optional(read_counts)?,
             is_ordered,
+            keeps_expiry,
         })
     }
 }

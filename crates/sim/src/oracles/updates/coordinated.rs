@@ -145,6 +145,16 @@ impl Oracle {
 
         let stored = version_with(after, dot);
         let created = match (&write.value, stored) {
+            (WriteContent::Value(_), Some(version))
+                if write.keeps_expiry && version.expiry > write.expiry =>
+            {
+                self.expiry
+                    .on_inherited(snapshot, key, before, version, &mut self.findings);
+                Version {
+                    past: write.context.0.clone(),
+                    ..version.clone()
+                }
+            }
             (WriteContent::Value(value), _) => Version {
                 dot,
                 past: write.context.0.clone(),

@@ -446,11 +446,42 @@ impl ExpiryOracle {
             );
         }
 
-        let inherited = self.lifetimes.get(&TrackedWrite::Change(last.request)).cloned();
-        if let (Some(inherited), Some(own)) = (
-            inherited,
-            self.lifetimes.get_mut(&TrackedWrite::Change(version.request)),
-        ) {
+        self.inherit(
+            TrackedWrite::Change(last.request),
+            TrackedWrite::Change(version.request),
+        );
+    }
+
+    /// Checks that the value `version`, which has a later expiry than its put named, has that of one in `before`.
+    pub fn on_inherited(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        key: &Key,
+        before: &Siblings,
+        version: &Version,
+        findings: &mut Findings,
+    ) {
+        let mut replaced = before
+            .versions()
+            .iter()
+            .filter(|held| version.past.contains(held.dot));
+        let Some(source) = replaced.find(|held| held.expiry == version.expiry) else {
+            return findings.add(
+                Invariant::Expires,
+                Violation::of(ViolationKind::Other).key(key),
+                || format!("a put of {key} has neither its own expiry nor that of a value that it replaces"),
+            );
+        };
+        let write_of = |held: &Version| self.tracked_write(snapshot.truth.of_version(held), held.request);
+        if let Some((from, to)) = write_of(source).zip(write_of(version)) {
+            self.inherit(from, to);
+        }
+    }
+
+    fn inherit(&mut self, from: TrackedWrite, to: TrackedWrite) {
+        if let Some(inherited) = self.lifetimes.get(&from).cloned()
+            && let Some(own) = self.lifetimes.get_mut(&to)
+        {
             own.allow_ns(inherited.shortest_ttl_ns);
             own.allow_ns(inherited.longest_ttl_ns);
             own.began_ns = own.began_ns.min(inherited.began_ns);

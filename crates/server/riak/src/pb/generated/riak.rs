@@ -165,6 +165,9 @@ pub struct RpbPutReq {
     /// The time at which the value expires, in microseconds since 1970. Overrides `ttl`.
     #[prost(uint64, optional, tag = "1003")]
     pub expires_at: ::core::option::Option<u64>,
+    /// Lets the value live at least as long as the expiring values that it replaces. Riak does not have this field.
+    #[prost(bool, optional, tag = "1004")]
+    pub keep_expiry: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RpbPutResp {

@@ -157,6 +157,8 @@ pub struct Put {
     pub read_counts: ::core::option::Option<RemovedCounts>,
     #[prost(bool, tag = "16")]
     pub is_ordered: bool,
+    #[prost(bool, tag = "17")]
+    pub keeps_expiry: bool,
     #[prost(oneof = "put::Value", tags = "8, 9, 12, 13")]
     pub value: ::core::option::Option<put::Value>,
 }
