@@ -1,4 +1,4 @@
-# Backs up the cluster of cartwheel.yaml every night, and keeps seven backups: kubectl apply -f backup.yaml
+# Backs up the cluster of cartwheel.yaml every five minutes: kubectl apply -f backup.yaml
 #
 # kustomization.yaml has the variant with security on.
 apiVersion: v1
@@ -16,17 +16,14 @@ kind: CronJob
 metadata:
   name: cartwheel-backup
 spec:
-  schedule: "0 2 * * *"
+  schedule: "*/5 * * * *"
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
-      # A job that hangs, or whose pod cannot start, must not block the next night's.
+      # Long enough for a first backup. A job that hangs blocks the next ones until then.
       activeDeadlineSeconds: 72000
-      podFailurePolicy:
-        rules:
-          # The backup was made, but old ones were not deleted. Each repeat would displace an older backup.
-          - action: FailJob
-            onExitCodes: { operator: In, values: [3] }
+      # The next job resumes an interrupted backup.
+      backoffLimit: 0
       template:
         spec:
           restartPolicy: Never
@@ -41,8 +38,7 @@ spec:
             - name: backup
               image: cartwheel
               imagePullPolicy: IfNotPresent
-              # A retry resumes an interrupted backup.
-              args: ["backup", "create", "/backups", "--keep", "7", "--rate-limit", "50MB"]
+              args: ["backup", "create", "/backups", "--keep-within", "1d", "--keep-daily", "7", "--rate-limit", "50MB"]
               env:
                 - { name: CARTWHEEL_NODE, value: "http://cartwheel:8098" }
               securityContext:

@@ -131,7 +131,8 @@ groups:
       - alert: CartwheelBackupOverdue
         # A node reports 0 until its first backup, for which it gets a day. Without `for`, no outage of a node
         # or of Prometheus can postpone the alert. A usable backup of the cluster also covers a member that it
-        # lacks.
+        # lacks. A frequent job is overdue after about three of its intervals, but at least 30 minutes. The first
+        # eight backups in two days do not count, because they may have been made by hand.
         expr: >
           (
             time() - (last_over_time(cartwheel_backup_timestamp_seconds[1h]) > 0) > 36 * 3600
@@ -145,6 +146,16 @@ groups:
             last_over_time(cartwheel_cluster_backup_timestamp_seconds[1h])
             and on (cluster_name)
             time() - (last_over_time(cartwheel_cluster_backup_timestamp_seconds[1h]) > 0) <= 36 * 3600
+          )
+          or on (instance) (
+            last_over_time(cartwheel_cluster_backup_timestamp_seconds[1h])
+            and on (cluster_name) (
+              time() - max by (cluster_name) (last_over_time(cartwheel_cluster_backup_timestamp_seconds[1h]) > 0)
+              > clamp_min(
+                3 * 2 * 86400 / (max by (cluster_name) (changes(cartwheel_cluster_backup_timestamp_seconds[2d])) - 8 > 0),
+                1800
+              )
+            )
           )
         labels: { severity: warning }
         annotations:

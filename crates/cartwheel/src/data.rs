@@ -12,12 +12,14 @@ pub mod names;
 mod object;
 mod pages;
 mod replicas;
+mod scan;
 mod top;
 mod write;
 
 use cartwheel_cli::output::CommandResult;
 
 use crate::common::access::Connected;
+use crate::common::backup_folder;
 use crate::common::client::run_command;
 
 #[derive(clap::Subcommand)]
@@ -40,20 +42,23 @@ pub enum Command {
     Delete(Connected<write::DeleteArgs>),
     /// Delete keys, and remove their values from the files of every member.
     ///
-    /// This compacts every member's whole store and deletes its flight recordings, so give all keys of a bucket
-    /// at once. Every member must be up. A key's name stays as long as its tombstone: run the command again
-    /// after `tombstone_retention_ms` to remove that too. Backups and logs are not changed.
+    /// This compacts every member's whole store and deletes its flight recordings, so give all keys at once. Every
+    /// member must be up. A key's name stays as long as its tombstone: run the command again after
+    /// `tombstone_retention_ms` to remove that too. New backups lack the values, but earlier ones and logs are not
+    /// changed.
     ///
     /// Exit status: 0 if the values are erased, 1 if they are not, 2 on bad input, 3 if they are erased except
-    /// for what is marked NOT ERASED, such as backups on the nodes.
+    /// for what is marked NOT ERASED, such as quarantined data.
     Erase(Connected<erase::Args>),
     /// List the keys in a bucket, in sorted order.
     ///
     /// Fails if keys could be missed, because too many of their replicas are unavailable. See --allow-partial.
+    /// The exit status is 3 if the cluster has lost data.
     Keys(Connected<bucket::KeysArgs>),
     /// List, measure or delete buckets.
     ///
     /// Fails if keys could be missed, because too many of their replicas are unavailable. See --allow-partial.
+    /// The exit status is 3 if the cluster has lost data.
     Bucket(Connected<bucket::Args>),
     /// Show the largest buckets and keys, and the hottest keys.
     ///
@@ -83,12 +88,17 @@ pub enum Command {
     /// replaces the values of its keys. An interrupted import can be repeated, at any node.
     ///
     /// Exit status: 0 if every row was imported or set aside, 1 on a cluster error, if a key failed or if the file may
-    /// be too recent for a rollback, 2 if the file contains an invalid line or conflicting properties.
+    /// be too recent for a rollback, 2 if the file contains an invalid line or conflicting properties, 3 if its
+    /// cluster had lost data.
     Import(Connected<import::Args>),
 }
 
 pub fn run(command: Command) -> CommandResult {
     Ok(match command {
+        Command::Get(Connected { own, json, .. }) if let Some(dir) = own.from_backup.clone() => {
+            let dir = backup_folder::resolve(&dir, own.before)?;
+            run_command(get::from_backup(&dir, &own, json))
+        }
         Command::Get(Connected { own, json, access }) => {
             run_command(get::run(&access.client_with_failover()?, &own, json))
         }
@@ -115,23 +125,31 @@ pub fn run(command: Command) -> CommandResult {
             run_command(top::run(&access.client_with_failover()?, &own, json))
         }
         Command::Object(args) => replicas::run(&args)?,
-        Command::Export(Connected { own, json, access }) => {
+        Command::Export(Connected {
+            mut own,
+            json,
+            access,
+        }) => {
             let client = if own.from_backup.is_empty() {
                 Some(own.partial.apply_to(access.client_with_failover()?))
             } else {
                 None
             };
-            for dir in &own.from_backup {
+            for dir in &mut own.from_backup {
+                *dir = backup_folder::resolve(dir, own.before)?;
                 from_backup::check_paths(dir, &own.file)?;
             }
 
             let file = export_file::Writer::create(&own.file, own.format)?;
             run_command(export::run(client.as_ref(), file, &own, json))
         }
-        Command::Import(Connected { own, json, access }) => {
+        Command::Import(Connected {
+            mut own,
+            json,
+            access,
+        }) => {
             let client = access.client_with_failover()?;
-            let file = Some(own.file.as_path()).filter(|path| !path.is_dir());
-            let input = file.map(cartwheel_bulk::input::Input::open).transpose()?;
+            let input = own.open()?;
             run_command(import::run(&client, &own, input, json))
         }
     })

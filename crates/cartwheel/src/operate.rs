@@ -39,7 +39,7 @@ pub enum Command {
     /// Check and print node configuration files.
     #[command(subcommand)]
     Config(config::Command),
-    /// Show cluster status, change membership, and take backups.
+    /// Show cluster status, and change membership.
     Cluster(cluster::Args),
     /// Manage bucket types, users and members with `riak admin` syntax.
     Admin(admin::Args),

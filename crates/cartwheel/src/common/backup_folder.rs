@@ -1,5 +1,6 @@
 //! The folder that `cartwheel backup create` writes: a manifest, and a backup of each member.
 
+mod choice;
 mod coverage;
 mod manifest;
 
@@ -13,8 +14,9 @@ use cartwheel_cli::output::{print_progress, shell_path};
 use cartwheel_store::{Download, remove_directory, replace_file};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+pub use self::choice::{has_backups, is_collection, last_before, resolve};
 pub use self::coverage::Redundancy;
-pub use self::manifest::{Copied, FORMAT, MANIFEST, Manifest, Member, State, is_recent};
+pub use self::manifest::{Copied, FORMAT, MANIFEST, Manifest, Member, State, is_recent, salvage_advice};
 
 /// The file whose presence keeps `prune` and `create --keep` from deleting a backup.
 const PROTECTED: &str = "protected";
@@ -89,6 +91,11 @@ pub fn lock(dir: &Path) -> Result<File> {
         // Some network file systems cannot lock a directory.
         _ => Ok(file),
     }
+}
+
+/// Keeps the scheduled job from deleting `dir` while it is read, if that is possible.
+pub fn lock_for_reading(dir: &Path) -> Option<File> {
+    File::open(dir).ok().filter(|file| file.try_lock_shared().is_ok())
 }
 
 /// Returns the folders in `dir`, sorted by name. Symbolic links are omitted.

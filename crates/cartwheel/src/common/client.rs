@@ -74,6 +74,8 @@ pub struct Client {
     pub allows_partial: Option<bool>,
     /// Whether a node has marked a listing as partial. Clones share this.
     pub saw_partial_listing: Arc<AtomicBool>,
+    /// Whether a node has said with a listing that the cluster has lost data. Clones share this.
+    pub saw_lost_data: Arc<AtomicBool>,
     /// Whether the address came from the cluster rather than from the user.
     is_discovered: bool,
     retries_while_opening: bool,
@@ -187,6 +189,7 @@ impl FromStr for Client {
             response_timeout: RESPONSE_TIMEOUT,
             allows_partial: None,
             saw_partial_listing: Arc::default(),
+            saw_lost_data: Arc::default(),
             is_discovered: false,
             alternates: Vec::new(),
             retries_while_opening: false,

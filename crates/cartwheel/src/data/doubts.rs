@@ -99,16 +99,15 @@ pub async fn check_before_delete(client: &Client) -> Result<Vec<String>> {
 
 /// Returns the exit status of a command that has listed keys or buckets, and warns if that is not 0.
 pub fn finish_listing(client: &Client) -> ExitCode {
-    let Some(doubt) = of_partial_listings(client) else {
+    let mut doubts = Vec::from_iter(of_partial_listings(client));
+    if client.saw_lost_data.load(Ordering::Relaxed) {
+        doubts.push("the cluster has lost data; see `cartwheel cluster status`".to_owned());
+    }
+    if doubts.is_empty() {
         return ExitCode::SUCCESS;
-    };
-    warn_of_missed_keys(&[doubt]);
+    }
+    warn_of_missed_keys(&doubts);
     ExitCode::from(MAY_BE_INCOMPLETE)
-}
-
-/// Returns the reasons why a listing could currently miss acknowledged keys.
-pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
-    wait_for_hints(client).await.1
 }
 
 /// Waits for hints to be delivered, since fallbacks may have the only copies of a key, and are not read. Returns

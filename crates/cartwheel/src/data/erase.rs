@@ -4,21 +4,25 @@
 //! member has a value of the keys, not even for a hint. The flight recordings go last, because every step
 //! before adds to them.
 
+mod targets;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use cartwheel_cli::output::{print_json_or, spinner};
-use cartwheel_node::data::UserBytes;
+use cartwheel_node::backups::ErasedRequest;
 use cartwheel_node::{ObjectReport, ReplicaReport};
+use http::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::names::{NameArgs, name};
-use super::object::{KeyArgs, Target};
+pub use self::targets::Args;
+use super::object::Target;
 use super::write::delete_all_versions;
-use crate::common::client::Client;
+use crate::common::client::{Client, to_json};
+use crate::common::duration::now_ms;
 use crate::common::passes::compact_members;
 use crate::common::survey::{NodeSurvey, members};
 
@@ -29,18 +33,6 @@ const SPREAD_TIMEOUT: Duration = Duration::from_mins(2);
 const READER_TIMEOUT: Duration = Duration::from_mins(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-#[derive(clap::Args)]
-pub struct Args {
-    /// Bucket name, as BUCKET or TYPE/BUCKET.
-    #[arg(value_parser = name())]
-    bucket: UserBytes,
-    /// Key names.
-    #[arg(value_name = "KEY", required = true, value_parser = name())]
-    keys: Vec<UserBytes>,
-    #[command(flatten)]
-    names: NameArgs,
-}
-
 #[derive(Serialize)]
 struct Erasure {
     keys: Vec<Value>,
@@ -49,6 +41,15 @@ struct Erasure {
     copies: BTreeMap<String, Vec<String>>,
     /// The nodes that have left or were removed, whose disks may too.
     former_members: Vec<String>,
+    /// Whether the next backup drops the values. Members that run 0.2.0 cannot tell it to.
+    leaves_new_backups: bool,
+}
+
+struct Erased {
+    /// For each key.
+    remainders: Vec<Remainder>,
+    copies: BTreeMap<String, Vec<String>>,
+    leaves_new_backups: bool,
 }
 
 /// What the stores still have of an erased key, from least to most.
@@ -75,25 +76,25 @@ impl Remainder {
 
 pub async fn run(client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
     let members = members(client).await?;
-    let mut targets = Vec::new();
-    for key in &args.keys {
-        let key = KeyArgs {
-            bucket: args.bucket.clone(),
-            name: key.clone(),
-            names: args.names.clone(),
-        };
-        targets.push(match key.find_stored(client).await? {
-            Some(stored) => stored,
-            None => key.find_for_write(client).await?,
-        });
-    }
-
-    for target in &targets {
-        delete_all_versions(client, target, None).await?;
-    }
-    let erased = erase_deleted(client, &members, &targets).await;
-    let (remainders, copies) = erased
-        .map_err(|why| anyhow!("deleted, but NOT ERASED: {why}. Fix that, and run this command again"))?;
+    let targets = args.targets(client).await?;
+    let erased = async {
+        for target in &targets {
+            delete_all_versions(client, target, None).await?;
+        }
+        let erased = erase_deleted(client, &members, &targets).await;
+        erased.map_err(|why| anyhow!("deleted, but NOT ERASED: {why}. Fix that, and run this command again"))
+    };
+    let Erased {
+        remainders,
+        copies,
+        leaves_new_backups,
+    } = erased.await.map_err(|why| {
+        if !args.uses_index() {
+            return why;
+        }
+        let keys = Vec::from_iter(targets.iter().map(Target::to_string)).join(", ");
+        anyhow!("{why}. No index finds a deleted key, so then name these with --key: {keys}")
+    })?;
 
     let keys = Vec::from_iter(targets.iter().zip(remainders));
     let cluster = client.cluster().await?;
@@ -109,6 +110,7 @@ pub async fn run(client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
         members: members.into_iter().map(|member| member.name).collect(),
         copies,
         former_members: former.map(|member| member.name).collect(),
+        leaves_new_backups,
     };
     print_json_or(json, &erasure, |erasure| text(erasure, &keys));
     let has_counts = keys.iter().any(|(_, remainder)| *remainder == Remainder::Counts);
@@ -119,20 +121,18 @@ pub async fn run(client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
     })
 }
 
-/// Returns what remains of each key, and the other copies on each member.
-async fn erase_deleted(
-    client: &Client,
-    members: &[NodeSurvey],
-    targets: &[Target],
-) -> Result<(Vec<Remainder>, BTreeMap<String, Vec<String>>)> {
+async fn erase_deleted(client: &Client, members: &[NodeSurvey], targets: &[Target]) -> Result<Erased> {
     // This finds a member that is down, before the others spend hours on compactions.
     copies(client, members).await?;
 
     let mut remainders = Vec::new();
+    let mut partitions = BTreeSet::new();
     for target in targets {
         let report = wait_until_deleted(client, target).await?;
         remainders.push(Remainder::of(&report));
+        partitions.insert(report.partition);
     }
+    let leaves_new_backups = tell_backups(client, members, partitions).await?;
 
     for compaction in compact_members(client, members).await {
         if let Some(why) = compaction.error {
@@ -157,7 +157,34 @@ async fn erase_deleted(
         let is_new = member.status.is_active() && !known.contains(&member.name);
         ensure!(!is_new, "{} has joined meanwhile", member.name);
     }
-    Ok((remainders, copies(client, members).await?))
+    Ok(Erased {
+        remainders,
+        copies: copies(client, members).await?,
+        leaves_new_backups,
+    })
+}
+
+/// Makes the next backup drop the replaced values in `partitions`. Returns whether any member can tell it so.
+async fn tell_backups(client: &Client, members: &[NodeSurvey], partitions: BTreeSet<u32>) -> Result<bool> {
+    let request = to_json(&ErasedRequest {
+        partitions: partitions.into_iter().collect(),
+        time_ms: now_ms(),
+    });
+    let tell = async |node: Client| {
+        let response = node
+            .send(Method::POST, "/cartwheel/backups/erased", request.clone())
+            .await?;
+        if response.status() == 404 {
+            return Ok(false);
+        }
+        node.decode(&response).map(|()| true)
+    };
+
+    let mut is_told = false;
+    for member in members {
+        is_told |= at(member, client, &tell).await?;
+    }
+    Ok(is_told)
 }
 
 async fn copies(client: &Client, members: &[NodeSurvey]) -> Result<BTreeMap<String, Vec<String>>> {
@@ -270,6 +297,9 @@ fn text(erasure: &Erasure, keys: &[(&Target, Remainder)]) -> String {
     if !erasure.former_members.is_empty() {
         let former = erasure.former_members.join(", ");
         lines.push(format!("Not checked: the disks of the former members {former}."));
+    }
+    if !erasure.leaves_new_backups {
+        lines.push("Make the next backup with --full, or it keeps the values too.".to_owned());
     }
     lines.push("Not checked: backup folders, exports, disk snapshots and logs.".to_owned());
     lines.join("\n")

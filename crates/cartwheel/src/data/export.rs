@@ -1,20 +1,15 @@
 //! `cartwheel export` writes buckets to a file.
 
-mod plan;
-mod ranges;
-
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, anyhow, bail};
-use bytes::Bytes;
+use anyhow::{Result, anyhow, bail};
 use cartwheel_bulk::distinct::DistinctBuckets;
 use cartwheel_bulk::input::is_standard_stream;
 use cartwheel_bulk::plain::Format;
 use cartwheel_cli::output::{counted, print_line, print_progress, spinner, to_json, warn};
 use cartwheel_core::Key;
-use cartwheel_core::id::NodeId;
 use cartwheel_node::data::{KeyLine, PageRequest, PropsLine, UserBytes};
 use indicatif::{HumanBytes, ProgressBar};
 use serde::Serialize;
@@ -24,13 +19,11 @@ use super::export_file::{CopyTimes, Source, Times, Writer, Written, last_written
 use super::from_backup::MergedBackup;
 use super::names::{Bucket, NameArgs, Reading, name};
 use super::pages::{self, Pages, Scope};
+use super::scan::{Scan, Sink, listings_max};
 use crate::common::client::Client;
-use crate::common::duration::{date, now_ms};
+use crate::common::duration::{date, moment_us, now_ms};
 use crate::common::signals::stop_signal;
 use crate::common::survey::NodeSurvey;
-
-/// Listing a bucket costs about as much as reading this much of a node's disk.
-const BYTES_PER_LISTING: u64 = 256 << 10;
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -40,10 +33,12 @@ pub struct Args {
     /// Format to write. The default is csv if FILE ends in .csv, and export otherwise.
     #[arg(long)]
     pub format: Option<Format>,
-    /// Read this backup instead of a cluster. For backups from `cluster backup`, repeat the option for each
-    /// member, or give a folder that contains them all.
+    /// Read this backup instead of a cluster. To read single members' folders, repeat the option for each.
     #[arg(long, value_name = "DIR")]
     pub from_backup: Vec<PathBuf>,
+    /// From a folder of backups, take the last that had ended by this time, such as 2026-11-28T14:00:00Z, 2h or `now`.
+    #[arg(long, requires = "from_backup", value_name = "TIME", value_parser = moment_us)]
+    pub before: Option<u64>,
     /// Only export this bucket (BUCKET or TYPE/BUCKET), which must have keys or properties.
     #[arg(long, short, value_parser = name())]
     bucket: Option<UserBytes>,
@@ -217,8 +212,6 @@ struct Export {
     bar: ProgressBar,
     keys: u64,
     buckets: DistinctBuckets,
-    /// The disk key up to which all keys are in the file.
-    written_until: Bytes,
     props: Vec<PropsLine>,
     backup: Option<CopyTimes>,
     times: Times,
@@ -231,7 +224,6 @@ impl Export {
             bar,
             keys: 0,
             buckets: DistinctBuckets::default(),
-            written_until: Bytes::new(),
             props: Vec::new(),
             backup: None,
             times: Times::default(),
@@ -268,20 +260,23 @@ impl Export {
         let props = client.props().await?;
         let (nodes, mut warnings) = doubts::wait_for_hints(client).await;
         let cluster = client.cluster().await?;
-        warnings.extend(doubts::of_lost_data(&cluster, &nodes));
+        let losses = doubts::of_lost_data(&cluster, &nodes);
+        self.file.has_lost_data = !losses.is_empty();
+        warnings.extend(losses);
         let source = Source {
             cluster: cluster.cluster.clone(),
             identity: cluster.identity.clone(),
         };
         self.begin(source, &scope, props)?;
 
+        let types = self.types(&scope);
+        let mut scan = Scan::new(self);
         let is_done = !args.sorted
             && are_ranges_cheaper(client, &scope, &nodes).await?
-            && self
-                .read_ranges(clients_of(client, &nodes), &self.types(&scope))
-                .await?;
+            && scan.read_ranges(client, &nodes, &types).await?;
         if !is_done {
-            self.read_listings(client, &scope).await?;
+            scan.read_listings(client, pages::buckets(client, &scope).await?)
+                .await?;
         }
         self.times.copied_until_ms = Some(now_ms());
 
@@ -301,34 +296,6 @@ impl Export {
             .map(|line| line.bucket_type.0.clone())
             .chain([Key::DEFAULT_TYPE.to_vec()]);
         names.filter(|name| scope.contains(name, None)).collect()
-    }
-
-    /// Exports the keys that are not in the file yet, with a listing for each bucket and a get for each key.
-    async fn read_listings(&mut self, client: &Client, scope: &Scope) -> Result<()> {
-        for bucket in pages::buckets(client, scope).await? {
-            let mut pages = pages::prefetch_export(client.clone(), bucket.request());
-            while let Some(lines) = pages.recv().await.context("the requests have stopped")?? {
-                for line in lines {
-                    if !self.has_written(&line) {
-                        self.add(&line)?;
-                    }
-                }
-                self.show_progress(0, &bucket.to_string());
-            }
-        }
-        Ok(())
-    }
-
-    fn has_written(&self, line: &KeyLine) -> bool {
-        let key = || Key::typed(&line.bucket_type.0, &line.bucket.0, &line.key.0);
-        !self.written_until.is_empty() && cartwheel_wire::encode_key(&key()) <= self.written_until
-    }
-
-    /// Shows the keys so far, of which some are `unwritten`.
-    fn show_progress(&self, unwritten: usize, place: &str) {
-        self.bar.set_position(self.keys + unwritten as u64);
-        self.bar
-            .set_message(format!(", {}, at {place}", HumanBytes(self.file.bytes)));
     }
 
     /// Like [`Self::read_cluster`], for a backup.
@@ -378,6 +345,7 @@ impl Export {
             // Lets a signal interrupt the export.
             tokio::task::consume_budget().await;
         }
+        self.file.has_lost_data = backup.has_lost_data();
         Ok((scope, backup.doubts()))
     }
 
@@ -388,23 +356,34 @@ impl Export {
         self.file.begin(source, scope, self.backup, &self.props)
     }
 
-    fn add(&mut self, line: &KeyLine) -> Result<()> {
-        self.file.write_key(line)?;
-        self.count(&line.bucket_type.0, &line.bucket.0);
-        Ok(())
-    }
-
     fn count(&mut self, bucket_type: &[u8], bucket: &[u8]) {
         self.keys += 1;
         self.buckets.add(bucket_type, bucket);
     }
 }
 
-fn clients_of(client: &Client, nodes: &[NodeSurvey]) -> BTreeMap<NodeId, Client> {
-    let reachable = nodes
-        .iter()
-        .filter_map(|node| Some((NodeId::from_name(&node.name), node.client(client).ok()?)));
-    reachable.collect()
+impl Sink for Export {
+    fn format(&self) -> Format {
+        self.file.format
+    }
+
+    fn add(&mut self, line: &KeyLine) -> Result<()> {
+        self.file.write_key(line)?;
+        self.count(&line.bucket_type.0, &line.bucket.0);
+        Ok(())
+    }
+
+    fn add_encoded(&mut self, key: &Key, lines: &[u8]) -> Result<()> {
+        self.file.write_bytes(lines)?;
+        self.count(key.bucket_type(), key.bucket());
+        Ok(())
+    }
+
+    fn show_progress(&self, unwritten: usize, place: &str) {
+        self.bar.set_position(self.keys + unwritten as u64);
+        self.bar
+            .set_message(format!(", {}, at {place}", HumanBytes(self.file.bytes)));
+    }
 }
 
 /// Returns whether to read all of the cluster's records, rather than list each bucket within `scope`.
@@ -416,15 +395,11 @@ async fn are_ranges_cheaper(client: &Client, scope: &Scope, nodes: &[NodeSurvey]
         return Ok(false);
     }
 
-    let disks = nodes
-        .iter()
-        .filter_map(|node| node.report.as_ref()?.disk.as_ref());
-    let bytes: u64 = disks.map(|disk| disk.data_bytes).sum();
     let mut buckets = 0;
     let mut pages = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));
     while let Some(names) = pages.next::<Vec<UserBytes>>().await? {
-        buckets += names.len() as u64;
-        if buckets * BYTES_PER_LISTING > bytes {
+        buckets += names.len();
+        if buckets > listings_max(nodes) {
             return Ok(true);
         }
     }

@@ -66,6 +66,8 @@ pub struct Writer {
     source: Option<Source>,
     pub bytes: u64,
     pub format: Format,
+    /// Whether the source is known to have lost keys.
+    pub has_lost_data: bool,
 }
 
 /// A complete file.
@@ -107,6 +109,7 @@ impl Writer {
             source: None,
             bytes: 0,
             format: Format::Export,
+            has_lost_data: false,
         }
     }
 
@@ -189,6 +192,9 @@ impl Writer {
         if !doubts.is_empty() {
             trailer["doubts"] = json!(doubts);
         }
+        if self.has_lost_data {
+            trailer["data_lost"] = json!(true);
+        }
         self.write_export_line(&trailer)?;
 
         let new = Contents {
@@ -240,6 +246,8 @@ pub struct Reader {
     pub times: Times,
     /// Why those exports may lack keys.
     pub doubts: Vec<String>,
+    /// Whether the source of one of them is known to have lost keys.
+    pub has_lost_data: bool,
     /// When the current export began.
     began_ms: Option<u64>,
     /// The number of keys since the header, or `None` if a header must come next. Exports can be
@@ -254,6 +262,7 @@ impl Reader {
             scopes: Vec::new(),
             times: Times::default(),
             doubts: Vec::new(),
+            has_lost_data: false,
             began_ms: None,
             keys: None,
         }
@@ -308,6 +317,7 @@ impl Reader {
                 "`exported_keys` is {exported}, but there were {keys}; correct it if you have edited the file"
             );
             self.add_times(&value);
+            self.has_lost_data |= value["data_lost"] == true;
             self.doubts
                 .extend(Vec::<String>::deserialize(&value["doubts"]).unwrap_or_default());
             return Ok(None);

@@ -1,10 +1,12 @@
 //! Reads the keys of a backup as a get from all its replicas would return them.
 
+mod replica;
+
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Error, Result, anyhow, bail};
-use bytes::Bytes;
+use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_cli::output::counted;
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::NodeId;
@@ -12,25 +14,16 @@ use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Policy, Siblings};
-use cartwheel_core::{Config, Key, Record};
+use cartwheel_core::{Config, Key};
 use cartwheel_node::data::{PropsLine, own_props};
-use cartwheel_store::{EngineError, Store};
-use tempfile::TempDir;
 
+use self::replica::{Damage, Replica};
 use super::export_file::{CopyTimes, Source};
 use super::names::Bucket;
-use crate::common::backup_folder::{Manifest, node_backups};
+use crate::common::backup_folder::{
+    Manifest, Member, lock_for_reading, member_folder, node_backups, salvage_advice,
+};
 use crate::common::duration::now_ms;
-
-/// A disk key, and its record unless that is damaged.
-type Entry = (Bytes, Option<Record>);
-
-/// A cursor over the backup of one member.
-struct Replica {
-    path: PathBuf,
-    entries: Box<dyn Iterator<Item = Result<Entry, EngineError>>>,
-    next: Option<Entry>,
-}
 
 pub struct MergedBackup {
     dirs: Vec<PathBuf>,
@@ -43,32 +36,11 @@ pub struct MergedBackup {
     /// The manifest, if the backup is one folder from `backup create`.
     manifest: Option<Manifest>,
     now: WallTime,
-    /// Holds the converted copies of format 1 backups.
-    _scratch: Vec<TempDir>,
-}
-
-impl Replica {
-    fn open(path: PathBuf, scratch: &mut Vec<TempDir>) -> Result<Self> {
-        let new_folder = &mut || Ok(scratch.push_mut(tempfile::tempdir()?).path().join("engine"));
-        let entries = Store::read_backup(&path, new_folder).map_err(|error| unreadable(&path, &error))?;
-        let mut replica = Self {
-            path,
-            entries: Box::new(entries),
-            next: None,
-        };
-        replica.advance()?;
-        Ok(replica)
-    }
-
-    /// Returns the entry in `next`, and reads the following one into its place.
-    fn advance(&mut self) -> Result<Option<Entry>> {
-        let next = self
-            .entries
-            .next()
-            .transpose()
-            .map_err(|error| unreadable(&self.path, &error))?;
-        Ok(std::mem::replace(&mut self.next, next))
-    }
+    is_started: bool,
+    damages: Vec<Damage>,
+    /// The number of `damages` that are known to leave enough replicas.
+    tolerated: usize,
+    _lock: Option<File>,
 }
 
 fn unreadable(path: &Path, why: &impl std::fmt::Display) -> Error {
@@ -102,60 +74,129 @@ pub fn default_props(cluster: &Cluster, riak_defaults: bool) -> EffectiveProps {
     defaults
 }
 
+fn check_belongs(path: &Path, new: &Replica, others: &[Replica]) -> Result<()> {
+    let path = path.display();
+    for other in others {
+        if other.owner.cluster != new.owner.cluster || !other.cluster.is_same_cluster(&new.cluster) {
+            bail!("{path} is from another cluster than the other backups");
+        }
+        if other.owner.node == new.owner.node {
+            bail!(
+                "{path} is a second backup of {}; give one for each member",
+                new.owner.node
+            );
+        }
+    }
+    Ok(())
+}
+
 impl MergedBackup {
     pub fn open(dirs: &[PathBuf]) -> Result<Self> {
-        let mut paths = Vec::new();
+        let lock = lock_for_reading(&dirs[0]);
+        let mut replicas: Vec<Replica> = Vec::new();
+        let mut damages = Vec::new();
         for dir in dirs {
-            paths.extend(node_backups(dir)?);
+            for path in node_backups(dir)? {
+                match Replica::open(&path) {
+                    Ok(replica) => {
+                        check_belongs(&path, &replica, &replicas)?;
+                        replicas.push(replica);
+                    }
+                    Err(why) => damages.push(Damage {
+                        why: unreadable(&path, &why).to_string(),
+                        member: path,
+                        tokens: 0..=u64::MAX,
+                    }),
+                }
+            }
         }
 
-        let mut merged: Option<(String, Cluster)> = None;
-        let mut nodes = BTreeSet::new();
-        let mut replicas = Vec::new();
-        let mut scratch = Vec::new();
-        for path in paths {
-            let owner = Store::owner(&path).map_err(|error| unreadable(&path, &error))?;
-            let cluster = Store::saved_cluster(&path).map_err(|error| unreadable(&path, &error))?;
-            let (Some(owner), Some(cluster)) = (owner, cluster) else {
-                return Err(unreadable(&path, &"it has no identity or no cluster state"));
-            };
-
-            let (name, state) = merged.get_or_insert_with(|| (owner.cluster.clone(), cluster.clone()));
-            if *name != owner.cluster || !state.is_same_cluster(&cluster) {
-                bail!(
-                    "{} is from another cluster than the other backups",
-                    path.display()
-                );
-            }
-            if !nodes.insert(NodeId::from_name(&owner.node)) {
-                bail!(
-                    "{} is a second backup of {}; give one for each member",
-                    path.display(),
-                    owner.node
-                );
-            }
-            state.merge(&cluster);
-            replicas.push(Replica::open(path, &mut scratch)?);
+        let Some(first) = replicas.first() else {
+            bail!(
+                "{}",
+                damages
+                    .first()
+                    .map_or("no backup was given", |damage| &damage.why)
+            );
+        };
+        let mut cluster = first.cluster.clone();
+        for replica in &replicas {
+            cluster.merge(&replica.cluster);
         }
 
-        let (cluster_name, cluster) = merged.context("no backup was given")?;
         let manifest = Manifest::read(&dirs[0])?;
         let riak_defaults = manifest.as_ref().is_some_and(|manifest| manifest.riak_defaults);
-        let defaults = default_props(&cluster, riak_defaults);
-
-        let now = WallTime(now_ms() * 1_000);
-        Ok(Self {
+        let mut backup = Self {
             dirs: dirs.to_vec(),
-            cluster_name,
+            cluster_name: first.owner.cluster.clone(),
+            defaults: default_props(&cluster, riak_defaults),
             cluster,
-            defaults,
-            nodes,
+            nodes: replicas
+                .iter()
+                .map(|replica| NodeId::from_name(&replica.owner.node))
+                .collect(),
             replicas,
             damaged_records: 0,
             manifest: if dirs.len() == 1 { manifest } else { None },
-            now,
-            _scratch: scratch,
-        })
+            now: WallTime(now_ms() * 1_000),
+            is_started: false,
+            damages,
+            tolerated: 0,
+            _lock: lock,
+        };
+        backup.check_damages()?;
+        Ok(backup)
+    }
+
+    /// Fails if a range has too few members left. Without a manifest, the user has asked for whatever can be read.
+    fn check_damages(&mut self) -> Result<()> {
+        let Some(manifest) = &self.manifest else {
+            return Ok(());
+        };
+        let dir = &self.dirs[0];
+        for new in &self.damages[self.tolerated..] {
+            let overlaps = |other: &&Damage| {
+                other.tokens.start() <= new.tokens.end() && new.tokens.start() <= other.tokens.end()
+            };
+            let here = Vec::from_iter(self.damages.iter().filter(overlaps));
+            let absent = manifest
+                .names(Member::is_absent)
+                .into_iter()
+                .map(|name| member_folder(dir, &name));
+            let absent = BTreeSet::from_iter(absent.chain(here.iter().map(|damage| damage.member.clone())));
+            if !manifest.tolerates(absent.len()) {
+                bail!(
+                    "the backup has too few intact copies of some keys: {}; use another backup, or {}",
+                    Vec::from_iter(here.iter().map(|damage| &damage.why[..])).join("; "),
+                    salvage_advice(dir, &manifest.present())
+                );
+            }
+        }
+        self.tolerated = self.damages.len();
+        Ok(())
+    }
+
+    /// Returns the state of one key, and reads only its partition.
+    pub fn find(&mut self, wanted: &Key) -> Result<Siblings> {
+        for replica in &mut self.replicas {
+            replica.keep_only_range_of(wanted.token().0);
+        }
+        while let Some((key, state)) = self.next()?
+            && key.token() <= wanted.token()
+        {
+            if key == *wanted {
+                return Ok(state);
+            }
+        }
+        Ok(Siblings::default())
+    }
+
+    /// Returns whether keys are known to be missing, or may have no good copy.
+    pub fn has_lost_data(&self) -> bool {
+        match &self.manifest {
+            Some(manifest) => manifest.loss().is_some(),
+            None => !self.damages.is_empty(),
+        }
     }
 
     /// Returns when the backup was copied, if it has a manifest.
@@ -195,6 +236,13 @@ impl MergedBackup {
 
     /// Returns the next key in token order. It may have been deleted.
     pub fn next(&mut self) -> Result<Option<(Key, Siblings)>> {
+        if !std::mem::replace(&mut self.is_started, true) {
+            for replica in &mut self.replicas {
+                replica.advance(&mut self.damages);
+            }
+        }
+        self.check_damages()?;
+
         let heads = self.replicas.iter().filter_map(|replica| replica.next.as_ref());
         let Some(first) = heads.map(|(disk_key, _)| disk_key).min().cloned() else {
             return Ok(None);
@@ -208,7 +256,7 @@ impl MergedBackup {
             if let Some((disk_key, _)) = &replica.next
                 && *disk_key == first
             {
-                match replica.advance()? {
+                match replica.advance(&mut self.damages) {
                     Some((_, Some(record))) => state = state.merge(&record.siblings, policy),
                     _ => self.damaged_records += 1,
                 }
@@ -243,6 +291,24 @@ impl MergedBackup {
             doubts.push(format!("it has no replica at all of {partitions}"));
         }
 
+        if let Some(first) = self.damages.first() {
+            let more = match self.damages.len() - 1 {
+                0 => String::new(),
+                count => format!(", and so on in {}", counted(count, "more place")),
+            };
+            let rest = match self
+                .manifest
+                .as_ref()
+                .and_then(|manifest| manifest.redundancy.as_ref())
+            {
+                Some(redundancy) => format!(
+                    "; the other members were read, so {}",
+                    redundancy.writes_at_risk(absent.max(1))
+                ),
+                None => String::new(),
+            };
+            doubts.push(format!("{}{more}{rest}", first.why));
+        }
         if self.damaged_records > 0 {
             let damaged = counted(self.damaged_records, "damaged record");
             doubts.push(format!("the backup has {damaged}"));

@@ -1,17 +1,26 @@
 //! `cartwheel get` prints a key.
 
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Result, anyhow};
-use cartwheel_cli::output::{print_line, print_progress, to_json};
+use anyhow::{Result, anyhow, bail};
+use cartwheel_cli::output::{print_line, print_progress, to_json, warn};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::{self, Policy};
+use cartwheel_core::{Answer, Key};
 use cartwheel_http::Version;
 use cartwheel_node::data::UserBytes;
+use cartwheel_riak::datatype::{kind_name, plain};
+use cartwheel_riak::http::{Call, Defaults};
 use http::{HeaderMap, HeaderValue, Method};
 use serde_json::{Map, Value, json};
 
-use super::object::{KeyArgs, NOT_FOUND, Object, Target, header, homes, query, quorum};
+use super::from_backup::MergedBackup;
+use super::names::Bucket;
+use super::object::{ACCEPT_ALL, KeyArgs, NOT_FOUND, Object, Target, header, homes, query, quorum};
 use crate::common::client::Client;
+use crate::common::duration::moment_us;
 
 /// The exit status if a key has siblings.
 const HAS_SIBLINGS: u8 = 4;
@@ -27,9 +36,75 @@ pub struct Args {
     /// Read quorum: a number of nodes, `one`, `quorum` or `all`. Defaults to the bucket's setting.
     #[arg(short, long, value_name = "QUORUM", value_parser = quorum)]
     r: Option<String>,
+    /// Read this backup instead of a cluster.
+    #[arg(long, value_name = "DIR", conflicts_with = "r")]
+    pub from_backup: Option<PathBuf>,
+    /// From a folder of backups, take the last that had ended by this time, such as 2026-11-28T14:00:00Z, 2h or `now`.
+    #[arg(long, requires = "from_backup", value_name = "TIME", value_parser = moment_us)]
+    pub before: Option<u64>,
 }
 
-pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -> Result<ExitCode> {
+pub async fn from_backup(dir: &Path, Args { target, vtag, .. }: &Args, json: bool) -> Result<ExitCode> {
+    let backup = MergedBackup::open(&[dir.to_owned()])?;
+    let has_keys = async |bucket: &Bucket| backup.has_keys_in(bucket);
+    let bucket = target
+        .names
+        .bucket_among_types(&target.bucket, &backup.props(), has_keys)
+        .await?;
+
+    let mut reads = Vec::new();
+    for name in target.names.meanings(&target.name) {
+        let mut backup = MergedBackup::open(&[dir.to_owned()])?;
+        let state = backup.find(&Key::typed(&bucket.bucket_type.0, &bucket.name.0, &name.0))?;
+        let bucket = bucket.clone();
+        reads.push((Target { bucket, name }, state, backup.doubts()));
+    }
+    let intended = reads
+        .iter()
+        .position(|(_, state, _)| state.is_found())
+        .unwrap_or(0);
+    let (target, state, doubts) = reads.swap_remove(intended);
+    doubts.iter().for_each(warn);
+
+    let answer = Answer::new(&state, Policy::KeepSiblings, None, Vec::new()).shown_to_client(RequestId(0));
+    let mut object = as_node_responds(&target, answer.clone())?;
+    if let [version] = answer.siblings.versions()
+        && let version::Value::DataType(data_type) = &version.value
+    {
+        let value = serde_json::from_str(&plain::encode(data_type)).map_err(|_| {
+            anyhow!("{target} has bytes that are not UTF-8; read it with `export --from-backup`")
+        })?;
+        print_data_type(&target, &object, kind_name(data_type.kind()), value, None, json);
+        return Ok(ExitCode::SUCCESS);
+    }
+    select(&mut object, vtag.as_deref());
+    print_object(&target, object, vtag.as_deref(), json)
+}
+
+fn as_node_responds(target: &Target, answer: Answer) -> Result<Object> {
+    let mut request = http::Request::get(target.path("keys"));
+    for (name, value) in ACCEPT_ALL {
+        request = request.header(name, value);
+    }
+    let Ok(Call::Get(get)) = Call::parse(&request.body(())?.into_parts().0, &Defaults::new(1)) else {
+        bail!("{target} is not a valid name");
+    };
+    Object::of_found(&get.render(&Ok(answer))).map_err(|why| anyhow!("{target}: {why}"))
+}
+
+fn print_data_type(
+    target: &Target,
+    object: &Object,
+    kind: &str,
+    value: Value,
+    homes: Option<u8>,
+    json: bool,
+) {
+    let all = json!({ "vclock": object.vclock, "datatype": kind, "value": value, "homes": homes });
+    print_line(&to_json(&if json { target.json(all) } else { value }));
+}
+
+pub async fn run(client: &Client, Args { target, vtag, r, .. }: &Args, json: bool) -> Result<ExitCode> {
     let target = &target.find(client).await?;
     let query = query("r", r.as_deref());
     let vtag = vtag.as_deref();
@@ -39,9 +114,7 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
         && object.versions.len() == 1
     {
         if let Some((value, homes)) = read_data_type(client, target, &query).await? {
-            let all = json!({ "vclock": object.vclock, "datatype": kind, "value": value, "homes": homes });
-            let shown = if json { target.json(all) } else { value };
-            print_line(&to_json(&shown));
+            print_data_type(target, &object, kind, value, homes, json);
             return Ok(ExitCode::SUCCESS);
         }
         // The data type may have been deleted in the meantime.
@@ -53,12 +126,16 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
 /// Reads the key, or only its value with the tag `vtag`.
 async fn read(client: &Client, target: &Target, query: &str, vtag: Option<&str>) -> Result<Object> {
     let mut object = target.read(client, query).await?;
+    select(&mut object, vtag);
+    Ok(object)
+}
+
+fn select(object: &mut Object, vtag: Option<&str>) {
     if let Some(vtag) = vtag {
         object
             .versions
             .retain(|version| vtag_of(version) == vtag && !is_deleted(version));
     }
-    Ok(object)
 }
 
 fn print_object(target: &Target, object: Object, vtag: Option<&str>, json: bool) -> Result<ExitCode> {

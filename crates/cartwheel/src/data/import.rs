@@ -15,11 +15,11 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Error, Result, anyhow};
+use anyhow::{Error, Result, anyhow, ensure};
 use cartwheel_bulk::input::{Input, InputFormat};
 use cartwheel_bulk::plain::{self, Options, Parsed};
 use cartwheel_cli::output::{
-    BAD_INPUT, print_error, print_line, print_progress, progress_bar, spinner, success_if, to_json, warn,
+    BAD_INPUT, print_error, print_line, print_progress, progress_bar, spinner, to_json, warn,
 };
 use cartwheel_node::data::{KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, UserBytes, Window};
 use indicatif::ProgressBar;
@@ -30,6 +30,7 @@ use self::summary::{ListedKey, Replacing, Summary};
 use self::window::Period;
 use super::export_file::{self, Line};
 use super::names::{Bucket, NameArgs, bucket_name, name};
+use crate::common::backup_folder;
 use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
 
@@ -39,8 +40,15 @@ const BATCH_BYTES_MAX: usize = 2 << 20;
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// Folder of a backup, file written by `cartwheel export`, a table of text, JSON or Parquet, or `-` for standard input.
-    pub file: PathBuf,
+    /// A backup or a folder of them, a file written by `cartwheel export`, a table of text, JSON or Parquet, a folder
+    /// of Parquet files, or `-` for standard input.
+    file: PathBuf,
+    /// From a folder of backups, take the last that had ended by this time, such as 2026-11-28T14:00:00Z, 2h or `now`.
+    /// For a rollback, the default is --since.
+    #[arg(long, value_name = "TIME", value_parser = moment_us)]
+    before: Option<u64>,
+    #[arg(skip)]
+    is_backup: bool,
     /// Also restore keys that were deleted from this cluster since the export.
     ///
     /// By default they stay deleted, as long as the cluster still has their tombstones. With --rollback, this
@@ -91,6 +99,19 @@ pub struct Args {
 }
 
 impl Args {
+    /// Opens the file. For a backup, it returns `None`, and only chooses which one to read.
+    pub fn open(&mut self) -> Result<Option<Input>> {
+        self.is_backup = backup_folder::has_backups(&self.file);
+        if !self.is_backup {
+            ensure!(self.before.is_none(), "--before needs a folder of backups");
+            return Input::open(&self.file).map(Some);
+        }
+
+        let since = self.since.filter(|_| backup_folder::is_collection(&self.file));
+        self.file = backup_folder::resolve(&self.file, self.before.or(since))?;
+        Ok(None)
+    }
+
     fn window(&self) -> Option<Window> {
         Some(Window {
             since_us: self.since?,
@@ -122,7 +143,7 @@ impl File {
         if args.since > args.until {
             return refuse("--since is later than --until");
         }
-        let is_backup = args.file.is_dir();
+        let is_backup = args.is_backup;
         if args.names.bucket_type.is_some() && args.bucket.is_none() && !is_backup {
             return refuse("--type needs --bucket");
         }
@@ -202,7 +223,9 @@ pub async fn run(client: &Client, args: &Args, input: Option<Input>, json: bool)
         None => backup::load(client, args, json, &mut summary).await,
     };
     let status = match imported {
-        Ok(()) => success_if(!summary.replacing.as_ref().is_some_and(Replacing::has_failed)),
+        Ok(()) if summary.replacing.as_ref().is_some_and(Replacing::has_failed) => ExitCode::FAILURE,
+        Ok(()) if summary.has_lost_data => super::doubts::MAY_BE_INCOMPLETE.into(),
+        Ok(()) => ExitCode::SUCCESS,
         Err(Stop::BadInput(why)) => {
             summary.error = Some(why.to_string());
             BAD_INPUT.into()
@@ -369,11 +392,12 @@ impl Import<'_> {
         match &self.file {
             File::Plain(reader) => warnings.extend(reader.warnings()),
             File::Export(reader) => {
+                self.summary.has_lost_data = reader.has_lost_data;
                 warnings.extend(
                     reader
                         .doubts
                         .iter()
-                        .map(|why| format!("the export may lack keys: {why}")),
+                        .map(|why| format!("the file may lack keys: {why}")),
                 );
             }
         }

@@ -15,6 +15,8 @@ use crate::common::client::Client;
 
 /// The exit status if a key has no value.
 pub const NOT_FOUND: u8 = 3;
+pub const ACCEPT_ALL: [(&str, &str); 2] =
+    [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
 
 #[derive(clap::Args)]
 pub struct KeyArgs {
@@ -31,8 +33,8 @@ pub struct KeyArgs {
 /// A key whose names have been resolved.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Target {
-    bucket: Bucket,
-    name: UserBytes,
+    pub bucket: Bucket,
+    pub name: UserBytes,
 }
 
 pub struct Object {
@@ -242,7 +244,7 @@ impl Target {
     }
 
     /// A tombstone counts as present, so that a repeated delete does not resolve to a different key.
-    async fn presence(&self, client: &Client) -> Result<Presence> {
+    pub async fn presence(&self, client: &Client) -> Result<Presence> {
         let response = self.send_get(client, "?fill=never").await?;
         Ok(match response.status().as_u16() {
             403 => Presence::Hidden,
@@ -253,10 +255,9 @@ impl Target {
     }
 
     async fn send_get(&self, client: &Client, query: &str) -> Result<Response<Bytes>> {
-        let accept = [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
         let path = self.path("keys") + query;
         Ok(client
-            .send_with(Method::GET, &path, &accept, Bytes::new())
+            .send_with(Method::GET, &path, &ACCEPT_ALL, Bytes::new())
             .await?)
     }
 }
@@ -276,8 +277,12 @@ impl Object {
             return Err(client.failure_of_riak(response));
         }
 
+        Self::of_found(response).map_err(|why| anyhow!("{client}: {why}"))
+    }
+
+    pub fn of_found(response: &Response<Bytes>) -> Result<Self, String> {
         let vclock = header(response.headers(), "x-riak-vclock").map(str::to_owned);
-        let versions = versions(response).map_err(|why| anyhow!("{client}: {why}"))?;
+        let versions = versions(response)?;
         Ok(Self {
             vclock,
             versions,

@@ -51,7 +51,13 @@ impl<'a> Pages<'a> {
             bail!(doubts::lack_of_replicas(self.client));
         }
 
-        let Page { found, next, partial } = self.client.decode_with(&response, parse)?;
+        let Page {
+            found,
+            next,
+            partial,
+            data_lost,
+        } = self.client.decode_with(&response, parse)?;
+        self.client.saw_lost_data.fetch_or(data_lost, Ordering::Relaxed);
         self.client
             .saw_partial_listing
             .fetch_or(partial, Ordering::Relaxed);

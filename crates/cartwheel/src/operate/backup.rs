@@ -5,18 +5,16 @@ mod create;
 mod retention;
 mod verify;
 
-use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
-use anyhow::{Result, anyhow, bail};
-use cartwheel_cli::output::{CommandResult, counted, print_result, print_success};
+use anyhow::{Result, bail, ensure};
+use cartwheel_cli::output::{CommandResult, counted, print_result, print_success, report_failure};
 use serde_json::json;
 
 use self::catalog::Catalog;
+use self::retention::Policy;
 use crate::common::access::Connected;
 use crate::common::backup_folder::{self, Manifest};
-use crate::common::client::{Client, run_command};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -28,21 +26,23 @@ pub enum Command {
     /// riak_kv.list_keys and riak_kv.get on any.
     ///
     /// Exit status: 0 if it has made a usable backup, 1 if not, 2 on bad input, 3 if it has made one but could
-    /// not delete those beyond --keep.
+    /// not delete old ones.
     Create(Connected<create::Args>),
     /// Read a whole backup and check that no file is missing or damaged.
     ///
-    /// Exit status: 0 if the backup can be restored, 1 if not, 2 if the directory does not exist.
+    /// Exit status: 0 if the backup is usable and intact, 1 if not, 2 if the directory does not exist.
     Verify {
         /// Directory that contains the backup of a cluster or of one node.
         backup: PathBuf,
     },
-    /// List the backups in a folder, or on the nodes.
-    List(Connected<Place>),
-    /// Delete old backups in a folder, or on the nodes.
+    /// List the backups in a folder.
     ///
-    /// The backups that stay are verified first, and a corrupt one does not count. Nothing is deleted unless the
-    /// newest usable backup passes.
+    /// It checks the sizes of all files, and the checksums of up to 256 MiB, from the newest backup on.
+    List(Connected<Place>),
+    /// Delete old backups in a folder.
+    ///
+    /// A backup stays if any of the options keeps it. Those that stay in place of another are verified first, and
+    /// one with too many damaged members does not count.
     Prune(Connected<PruneArgs>),
     /// Keep `prune` and `create --keep` from deleting a backup. It does not count towards --keep.
     Protect {
@@ -57,9 +57,8 @@ pub enum Command {
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Place {
-    /// Folder that contains backups from `backup create`. Omit it for those that `cluster backup` has made on
-    /// the nodes.
-    dir: Option<PathBuf>,
+    /// Folder that contains backups from `backup create`.
+    dir: PathBuf,
 }
 
 #[derive(clap::Args)]
@@ -67,40 +66,11 @@ pub struct Place {
 pub struct PruneArgs {
     #[command(flatten)]
     place: Place,
-    /// Keep the newest N usable backups of each cluster, and the incomplete ones among them that can be read
-    /// or resumed.
-    #[arg(long, value_name = "N", value_parser = keep)]
-    keep: NonZeroUsize,
+    #[command(flatten)]
+    policy: Policy,
     /// Only show what would be deleted.
     #[arg(long)]
     dry_run: bool,
-}
-
-fn keep(text: &str) -> Result<NonZeroUsize, &'static str> {
-    text.parse()
-        .map_err(|_| "expected 1 or more; the last usable backup is never deleted")
-}
-
-/// Where the backups are: in a local folder, or on the members of the cluster that the client reaches.
-enum Location {
-    Folder(Catalog),
-    Nodes(Client),
-}
-
-impl Location {
-    fn of(place: &Place, access: &crate::common::access::Args) -> Result<Self> {
-        match &place.dir {
-            Some(dir) => Catalog::of_folder(dir).map(Self::Folder),
-            None => access.client().map(Self::Nodes),
-        }
-    }
-
-    async fn catalog(self) -> Result<Catalog> {
-        match self {
-            Self::Folder(catalog) => Ok(catalog),
-            Self::Nodes(client) => Catalog::of_nodes(&client).await,
-        }
-    }
 }
 
 pub fn run(command: &Command) -> CommandResult {
@@ -116,11 +86,17 @@ pub fn run(command: &Command) -> CommandResult {
             backup_folder::protect(backup)?;
             print_success(&format!("{} is protected", backup.display()))
         }
-        Command::List(Connected { own, json, access }) => {
-            Ok(run_command(list(Location::of(own, access)?, *json)))
+        Command::List(Connected { own, json, .. }) => {
+            let catalog = Catalog::of_folder(&own.dir)?;
+            Ok(list(catalog, *json).unwrap_or_else(|why| report_failure(&why)))
         }
-        Command::Prune(Connected { own, json, access }) => {
-            Ok(run_command(prune(Location::of(&own.place, access)?, own, *json)))
+        Command::Prune(Connected { own, json, .. }) => {
+            ensure!(
+                own.policy.is_set(),
+                "say which backups stay, with --keep, --keep-within or --keep-daily"
+            );
+            let catalog = Catalog::of_folder(&own.place.dir)?;
+            Ok(prune(catalog, own, *json).unwrap_or_else(|why| report_failure(&why)))
         }
     }
 }
@@ -135,10 +111,9 @@ fn check_is_backup(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-async fn list(location: Location, json: bool) -> Result<ExitCode> {
-    let catalog = location.catalog().await?;
+fn list(mut catalog: Catalog, json: bool) -> CommandResult {
+    catalog.check_newest();
     let status = print_result(json, &catalog.backups, |_| catalog.table());
-    catalog.check_all_responded()?;
     if catalog.unreadable > 0 {
         bail!(
             "the list lacks {} that could not be read; run it as their owner, or move them away",
@@ -148,21 +123,17 @@ async fn list(location: Location, json: bool) -> Result<ExitCode> {
     status
 }
 
-async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitCode> {
-    let mut catalog = location.catalog().await?;
-    catalog
-        .check_all_responded()
-        .map_err(|why| anyhow!("nothing was deleted, because {why}"))?;
-
-    catalog.verify_survivors(args.keep.get()).await?;
-
-    let mut obsolete = retention::obsolete(&catalog.backups, args.keep.get());
-    obsolete.retain(|backup| !backup.is_being_copied());
+fn prune(catalog: Catalog, args: &PruneArgs, json: bool) -> CommandResult {
+    let count = catalog.backups.len();
+    let mut obsolete = catalog.into_obsolete(&args.policy);
+    obsolete.retain(|backup| !backup.is_in_use());
     if !args.dry_run {
-        catalog.delete(&obsolete).await?;
+        for backup in &obsolete {
+            backup_folder::delete(&backup.path)?;
+        }
     }
 
-    let kept = catalog.backups.len() - obsolete.len();
+    let kept = count - obsolete.len();
     let report = json!({ "deleted": obsolete, "kept": kept, "dry_run": args.dry_run });
     print_result(json, &report, |_| {
         let verb = if args.dry_run { "would delete" } else { "deleted" };

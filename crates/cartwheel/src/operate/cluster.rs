@@ -1,6 +1,5 @@
 //! `cartwheel cluster` shows the state of a cluster and changes its membership.
 
-mod backup;
 mod ok_to_stop;
 pub mod show;
 mod space;
@@ -165,16 +164,6 @@ enum Command {
         #[arg(long)]
         all: bool,
     },
-    /// Copy the node's data to its backup directory while it keeps serving requests.
-    ///
-    /// To copy the whole cluster to this machine instead, use `cartwheel backup create`.
-    Backup {
-        /// Name of the backup within the backup directory.
-        name: String,
-        /// Back up all members concurrently. Exits with status 1 unless all of them succeed.
-        #[arg(long)]
-        all: bool,
-    },
 }
 
 #[derive(clap::Args)]
@@ -201,7 +190,7 @@ impl Command {
     fn is_about_one_node(&self) -> bool {
         match self {
             Self::Ready | Self::Reload | Self::Scrub => true,
-            Self::Backup { all, .. } | Self::Compact { all } => !all,
+            Self::Compact { all } => !all,
             Self::OkToStop(args) => args.name.is_none(),
             _ => false,
         }
@@ -242,8 +231,6 @@ async fn run_command(Args { command, json, .. }: Args, client: &Client) -> Resul
         Command::Scrub => upkeep::scrub(client, json).await,
         Command::Compact { all: false } => upkeep::compact(client, json).await,
         Command::Compact { all: true } => upkeep::compact_all(client, json).await,
-        Command::Backup { name, all: false } => backup::back_up_node(client, name, json).await,
-        Command::Backup { name, all: true } => backup::back_up_all(client, &name, json).await,
 
         Command::Join { name, share } => {
             stage(client, json, &share.into_change(name, ChangeKind::Join)).await

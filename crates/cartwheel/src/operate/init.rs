@@ -9,6 +9,7 @@ mod changes;
 mod host;
 mod next_steps;
 mod nodes;
+mod original;
 mod probe;
 mod revocation_lists;
 mod server_lines;
@@ -27,11 +28,13 @@ use self::certificates::{CA, Signer};
 use self::changes::Changes;
 use self::host::Host;
 use self::nodes::Node;
+use self::original::Original;
 use super::cert::{AUTHORITY_DAYS, Authority, CERTIFICATE_DAYS};
 
 pub const EXAMPLES: &str = "\
 Examples:
   cartwheel init carts n1.example n2.example n3.example    a new cluster
+  cartwheel init carts a.new b.new c.new --from-backup DIR the cluster of a backup, on other machines
   cartwheel init carts --join n4.example                   one more node
   cartwheel init carts --replace n2.example n4.example     n4 in place of n2
   cartwheel init carts --remove n4.example                 after n4 has left
@@ -62,6 +65,10 @@ pub struct Args {
     /// Number of partitions, which can never change. Defaults to enough for twice as many hosts.
     #[arg(long, value_name = "N", conflicts_with = "change")]
     partitions: Option<u32>,
+    /// Set up the cluster of this backup again, with its names and sizes, and print how to restore it. Of a folder of
+    /// backups, the last is taken.
+    #[arg(long, value_name = "BACKUP", conflicts_with_all = ["change", "partitions"])]
+    from_backup: Option<PathBuf>,
     /// Host name or IP address of a load balancer, to write its files and add it to the nodes' certificates (can be repeated).
     #[arg(long = "balancer", value_name = "HOST", conflicts_with_all = ["remove", "change_ca"])]
     balancers: Vec<Host>,
@@ -114,14 +121,23 @@ fn create(args: &Args) -> Result<String> {
     let dir = &args.dir;
     host::check_is_not_host(dir, &args.hosts)?;
     check_is_unused(dir)?;
-    let cluster = cluster_name(args)?;
-    let nodes = nodes::new_nodes(&args.hosts, &[])?;
+    let original = args.from_backup.as_deref().map(Original::read).transpose()?;
+    let cluster = cluster_name(args, original.as_ref())?;
+    let mut nodes = nodes::new_nodes(&args.hosts, &[])?;
 
-    let enough = (PARTITIONS_PER_HOST * nodes.len())
-        .max(PARTITIONS_MIN)
-        .next_power_of_two();
-    let partitions = args.partitions.unwrap_or(enough as u32);
-    let template = templates::node(&cluster, partitions, nodes.len().min(N));
+    let template = if let Some(original) = &original {
+        original.rename(&mut nodes)?;
+        templates::node_of(&cluster, original)
+    } else {
+        let enough = (PARTITIONS_PER_HOST * nodes.len())
+            .max(PARTITIONS_MIN)
+            .next_power_of_two();
+        templates::node(
+            &cluster,
+            args.partitions.unwrap_or(enough as u32),
+            nodes.len().min(N),
+        )
+    };
     Settings::new(toml::from_str(&nodes[0].configuration(&template, &nodes)?)?)?;
 
     let authority = Authority::generate(AUTHORITY_DAYS)?;
@@ -168,7 +184,13 @@ fn create(args: &Args) -> Result<String> {
             "with {hosts}, requests fail while one is down; three can do without any one of them"
         ));
     }
-    Ok(next_steps::after_create(dir, &cluster, &nodes, &balancers))
+    Ok(next_steps::after_create(
+        dir,
+        &cluster,
+        &nodes,
+        &balancers,
+        original.as_ref(),
+    ))
 }
 
 fn check_is_unused(dir: &Path) -> Result<()> {
@@ -186,11 +208,12 @@ fn check_is_unused(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-fn cluster_name(args: &Args) -> Result<String> {
+fn cluster_name(args: &Args, original: Option<&Original>) -> Result<String> {
     let dir = std::path::absolute(&args.dir)?;
     let name = args
         .cluster
         .as_deref()
+        .or(original.map(|original| &original.manifest.cluster[..]))
         .or(dir.file_name().and_then(|name| name.to_str()));
     let name = name.context("the folder's name cannot be the cluster's; choose one with --cluster NAME")?;
     if name.trim() != name || name.contains(char::is_control) {

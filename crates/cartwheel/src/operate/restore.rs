@@ -31,7 +31,7 @@ this keeps the old data beside the new, and stops at the first error:
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// Directory that contains the backup, from `backup create` or `cluster backup`.
+    /// Directory that contains the backup, or one node's part of it.
     backup: PathBuf,
     /// The node's configuration file (TOML).
     #[arg(long)]
@@ -66,9 +66,15 @@ pub fn run(args: &Args) -> CommandResult {
 
     // Only a folder from `backup create` has a manifest. Any other backup is that of a single node.
     let mut backup = args.backup.clone();
-    if let Some(manifest) = Manifest::read(&backup)? {
+    if let Some(manifest) = Manifest::read_checked(&backup)? {
         manifest.check_usable(&backup)?;
         let name = member_name(&backup, &manifest, &settings.file.node)?;
+        // Only this copy may be damaged, and the other machines' copies in other places.
+        if let Some(damage) = &manifest.members[&name].damage {
+            bail!(
+                "{damage}; use another copy of the backup. If all other nodes are restored, this one can also start empty"
+            );
+        }
         if let Some(loss) = manifest.loss()
             && !args.accept_loss
         {

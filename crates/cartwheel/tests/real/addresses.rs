@@ -111,7 +111,7 @@ fn start() -> (Cluster, Runtime) {
     )
 }
 
-/// Makes both kinds of backup, and checks that each member has made its own part.
+/// Makes a backup, and checks that each part is from its own member.
 fn back_up(cluster: &Cluster, addresses: &str, name: &str) {
     let first = &cluster.nodes[0];
     run(
@@ -119,22 +119,11 @@ fn back_up(cluster: &Cluster, addresses: &str, name: &str) {
         &["backup", "create", &path_in(cluster, name), "--node", addresses],
         0,
     );
-    let on_nodes = run_json(
-        first,
-        &["cluster", "backup", name, "--all", "--node", addresses],
-        0,
-    );
-
-    for (index, node) in cluster.nodes.iter().enumerate() {
+    for node in &cluster.nodes {
         let owner = Store::owner(&cluster.dir.path().join(name).join(&node.name))
             .unwrap()
             .unwrap();
         assert_eq!(owner.node, node.name);
-        let path = on_nodes[index]["backup"]["path"].as_str().unwrap();
-        assert!(
-            path.ends_with(&format!("{}/backups/{name}", node.name)),
-            "{on_nodes}"
-        );
     }
 }
 

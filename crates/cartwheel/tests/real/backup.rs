@@ -56,24 +56,8 @@ pub fn restore(cluster: &Cluster, node: usize, name: &str) -> std::process::Outp
 fn a_whole_cluster_can_be_restored_from_its_backups() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "kept");
-    for node in &cluster.nodes {
-        let output = node.cluster_command_output(&["backup", "monday"]);
-        assert!(
-            output.contains("keys, ") && output.contains("backups/monday"),
-            "{output}"
-        );
-        assert_private(&node.backup("monday"));
-    }
-    let again = cluster.nodes[0].cluster_command(&["backup", "monday"]);
-    assert!(
-        String::from_utf8_lossy(&again.stderr).contains("monday already exists"),
-        "{again:?}"
-    );
-    let odd = cluster.nodes[0].cluster_command(&["backup", "../monday"]);
-    assert!(
-        String::from_utf8_lossy(&odd.stderr).contains("expected 1 to 128"),
-        "{odd:?}"
-    );
+    cluster.nodes[0].back_up("monday");
+    assert_private(&cluster.nodes[0].backup("monday"));
     write_all(&cluster, "lost");
 
     let refused = restore(&cluster, 0, "monday");
@@ -111,7 +95,7 @@ fn a_backup_that_is_restored_on_one_node_only_is_merged() {
     write_all(&cluster, "before");
     // The copy has the same boot count as the original. The node can only detect that it is stale because the
     // other nodes remember later writes.
-    cluster.nodes[1].cluster_command_output(&["backup", "old"]);
+    cluster.nodes[1].back_up("old");
     write_all(&cluster, "after");
     cluster.nodes[1].kill();
     cluster.nodes[1].lose_disk();
@@ -136,9 +120,7 @@ fn a_backup_that_is_restored_on_one_node_only_is_merged() {
 fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
     let original = Cluster::of_three();
     write_all(&original, "kept");
-    for node in &original.nodes {
-        node.cluster_command_output(&["backup", "monday"]);
-    }
+    original.nodes[0].back_up("monday");
     write_all(&original, "later");
     let dir = tempfile::tempdir().expect("a directory");
     let mut copies = ["n1", "n2", "n3"].map(|name| Node::new(&dir, name));
@@ -206,9 +188,7 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
 fn a_copy_of_a_running_cluster_does_not_affect_it() {
     let original = Cluster::of_three();
     write_all(&original, "before");
-    for node in &original.nodes {
-        node.cluster_command_output(&["backup", "nightly"]);
-    }
+    original.nodes[0].back_up("nightly");
     write_all(&original, "after");
     let dir = tempfile::tempdir().expect("a directory");
     let names = ["n1", "n2", "n3"];
@@ -243,43 +223,25 @@ fn a_copy_of_a_running_cluster_does_not_affect_it() {
 }
 
 #[test]
-fn a_backup_to_a_read_only_folder_names_the_setting() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut node = Node::new(&dir, "n1");
-    node.configure("shop", &[("n1", node.peer)]);
-    // Nobody can create a directory there, not even root.
-    node.configure_also("backups = \"/sys/backups\"", "");
-    node.start();
-    let refused = node.cluster_command(&["backup", "monday"]);
-    assert_eq!(refused.status.code(), Some(1));
-    assert!(
-        String::from_utf8_lossy(&refused.stderr).contains("set `backups` in the node's configuration"),
-        "{refused:?}"
-    );
-}
-
-#[test]
 #[ignore = "second tier: slow"]
 fn a_corrupted_backup_is_rejected_with_the_damaged_path() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "kept");
     let damages: [(&str, Damage); 7] = [
-        ("engine/records/tables/0", |file| {
-            change(file, |bytes| bytes[100] ^= 1);
+        ("layers", |dir| change(&first_layer(dir), |bytes| bytes[30] ^= 1)),
+        ("layers", |dir| {
+            change(&first_layer(dir), |bytes| bytes.truncate(30))
         }),
-        ("engine/records/tables/0", |file| {
-            change(file, |bytes| bytes.truncate(100));
+        ("layers", |dir| {
+            fs::remove_file(first_layer(dir)).expect("removed")
         }),
-        ("engine/index/tables/0", |file| {
-            fs::remove_file(file).expect("removed");
-        }),
-        ("engine/hints", |dir| fs::remove_dir_all(dir).expect("removed")),
-        ("engine", |dir| fs::remove_dir_all(dir).expect("removed")),
+        ("layers/index", |file| change(file, |bytes| bytes[60] ^= 1)),
+        ("identity", |file| change(file, |bytes| bytes[60] ^= 1)),
         ("boot", |file| fs::remove_file(file).expect("removed")),
         ("cluster", |file| change(file, |bytes| bytes[20] ^= 1)),
     ];
     for name in 0..damages.len() {
-        cluster.nodes[0].cluster_command_output(&["backup", &name.to_string()]);
+        cluster.nodes[0].back_up(&name.to_string());
     }
     cluster.nodes[0].kill();
     cluster.nodes[0].lose_disk();
@@ -298,10 +260,7 @@ fn a_corrupted_backup_is_rejected_with_the_damaged_path() {
             "{intact:?}"
         );
         damage(&backup.join(part));
-        let named = backup
-            .join(part.trim_end_matches("/tables/0"))
-            .display()
-            .to_string();
+        let named = backup.join(part).display().to_string();
         for (refused, status) in [(verify(&backup), 1), (restore(&cluster, 0, &name.to_string()), 2)] {
             assert_eq!(refused.status.code(), Some(status), "{part}: {refused:?}");
             assert!(
@@ -317,6 +276,13 @@ fn a_corrupted_backup_is_rejected_with_the_damaged_path() {
                 .is_none()
         );
     }
+}
+
+fn first_layer(dir: &Path) -> std::path::PathBuf {
+    let paths = fs::read_dir(dir)
+        .expect("a folder")
+        .map(|entry| entry.expect("an entry").path());
+    paths.min().expect("a layer")
 }
 
 fn change(file: &Path, change: fn(&mut Vec<u8>)) {

@@ -283,8 +283,25 @@ impl Node {
             .sum()
     }
 
+    /// Backs up this node's cluster to [`Self::backups`].
+    pub fn back_up(&self, name: &str) {
+        let mut create = cartwheel();
+        create.args(["backup", "create", "--node", &format!("http://{}", self.http)]);
+        let output = create
+            .arg(self.backups().join(name))
+            .output()
+            .expect("the binary");
+        assert!(output.status.success(), "{output:?}");
+    }
+
+    /// Returns the folder that all nodes of a test keep their backups in.
+    pub fn backups(&self) -> PathBuf {
+        self.dir.with_file_name("backups")
+    }
+
+    /// Returns this node's part of a backup.
     pub fn backup(&self, name: &str) -> PathBuf {
-        self.dir.join("backups").join(name)
+        self.backups().join(name).join(&self.name)
     }
 
     /// The node must not be running.

@@ -114,11 +114,15 @@ fn two_nodes_with_the_only_copies_fill_each_others_gaps_and_serve_their_other_ke
         assert_eq!(scrub.status.code(), Some(1));
         assert!((1..=2).contains(&node.status()["recovering"].as_u64().expect("a number")));
     }
-    let backup = cluster.nodes[0].cluster_command(&["backup", "monday"]);
-    assert!(
-        String::from_utf8_lossy(&backup.stderr).contains("cannot back up yet"),
-        "{backup:?}"
+    let json = [crate::data_commands::JSON];
+    let header = crate::http::send(
+        cluster.http(0),
+        "POST",
+        "/cartwheel/data/backup-header",
+        &json,
+        "null",
     );
+    assert!(header.expect("answered").body.contains("cannot back up yet"));
     let read = |key: usize| get(cluster.http(0), &path(key)).expect("answered");
     wait_until("all keys are read without n3", || {
         KEYS.map(read).all(|response| response.status == 200)

@@ -279,71 +279,6 @@ fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
 }
 
 #[test]
-#[ignore = "second tier: slow"]
-fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
-    let mut cluster = Cluster::of_three();
-    run(
-        &cluster.nodes[0],
-        &["put", "carts", "alice", "milk", "-w", "all"],
-        0,
-    );
-    for node in &cluster.nodes {
-        wait_until("the node has its data", || {
-            node.status()["fetches"] == 0 && node.status()["recovering"] == 0
-        });
-    }
-    assert!(
-        run(&cluster.nodes[0], &["cluster", "backup", "monday", "--all"], 0)
-            .0
-            .contains("deleted keys count too")
-    );
-    for node in &cluster.nodes {
-        let verified = run(
-            node,
-            &["backup", "verify", node.backup("monday").to_str().expect("text")],
-            0,
-        )
-        .0;
-        assert!(verified.contains("1 record"), "{verified}");
-    }
-    cluster.nodes[2].kill();
-    assert!(
-        run(&cluster.nodes[0], &["cluster", "backup", "tuesday", "--all"], 1)
-            .1
-            .contains("missing n3")
-    );
-    assert!(cluster.nodes[1].backup("tuesday").is_dir());
-
-    let other_dir = tempfile::tempdir().expect("a directory");
-    let mut stranger = Node::new(&other_dir, "n3");
-    stranger.http = cluster.http(2);
-    stranger.configure("other", &[("n3", stranger.peer)]);
-    stranger.start();
-    let all = |name| ["cluster", "backup", name, "--all"];
-    assert!(
-        run(&cluster.nodes[0], &all("wednesday"), 1)
-            .0
-            .contains("points to another cluster")
-    );
-    stranger.kill();
-
-    // Parts of different times would not restore to any state that the cluster has had.
-    cluster.nodes[2].start();
-    assert!(
-        run(&cluster.nodes[0], &all("tuesday"), 1)
-            .1
-            .contains("already exists")
-    );
-    assert!(!cluster.nodes[2].backup("tuesday").exists());
-    assert!(
-        run(&cluster.nodes[0], &all("verify"), 1)
-            .1
-            .contains("cartwheel backup verify")
-    );
-    assert!(!cluster.nodes[0].backup("verify").exists());
-}
-
-#[test]
 fn a_put_drops_metadata_only_on_request() {
     let cluster = Cluster::of_size(1, |_| String::new());
     let node = &cluster.nodes[0];
@@ -569,7 +504,6 @@ fn a_command_skips_a_dead_node_unless_it_is_about_one_node() {
     for words in [
         "cluster ready",
         "cluster scrub",
-        "cluster backup b",
         "cluster ok-to-stop",
         "admin cluster leave",
     ] {

@@ -211,7 +211,10 @@ fn an_erasure_names_every_directory_that_still_has_the_value() {
     let [value] = Marker::several();
     let mut cluster = Cluster::of_three_each(recording);
     write(&cluster, "alice", &[], &value.0);
-    cluster.nodes[1].cluster_command_output(&["backup", "monday"]);
+    // Earlier releases made backups there.
+    let node = &cluster.nodes[1];
+    node.back_up("monday");
+    fs::rename(node.backups(), node.dir().join("backups")).expect("moved");
 
     // The node comes back without a recorder, which leaves its recordings behind.
     let node = &mut cluster.nodes[0];
@@ -243,23 +246,20 @@ fn an_erasure_names_every_directory_that_still_has_the_value() {
 }
 
 #[test]
-fn a_retired_node_has_values_only_in_its_data_and_backups() {
+fn a_retired_node_has_values_only_in_its_data() {
     let [value] = Marker::several();
     let mut cluster = Cluster::of_size(4, |_| String::new());
     for number in 0..20 {
         write(&cluster, &format!("key-{number}"), &[], &value.0);
     }
-    cluster.nodes[3].cluster_command_output(&["backup", "monday"]);
     cluster.commit_changes(0, &[&["leave", "n4"]]);
     cluster.nodes[0].cluster_command_output(&["transfers", "--watch"]);
     assert_eq!(member_status(&cluster_report(&cluster.nodes[0]), "n4"), "left");
 
     let retired = &mut cluster.nodes[3];
     assert!(retired.terminate().success());
-    for folder in ["data", "backups"] {
-        value.assert_in(&retired.dir().join(folder));
-        fs::remove_dir_all(retired.dir().join(folder)).expect("removed");
-    }
+    value.assert_in(&retired.data());
+    fs::remove_dir_all(retired.data()).expect("removed");
     value.assert_gone(retired.dir());
 
     let size = run_json(&cluster.nodes[0], &["bucket", "size", "people"], 0);

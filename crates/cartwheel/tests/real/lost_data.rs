@@ -44,7 +44,7 @@ fn a_partial_restore_shows_on_every_node_until_it_is_accepted() {
             .cluster_command_output(&["accept-loss"])
             .contains("nothing to accept")
     );
-    cluster.nodes[0].cluster_command_output(&["backup", "monday"]);
+    cluster.nodes[0].back_up("monday");
 
     for node in &mut cluster.nodes {
         node.kill();

@@ -87,4 +87,6 @@ mod tls;
 mod too_old_peer;
 mod top;
 mod types;
+mod undo_by_time;
+mod undo_model;
 mod withdrawal;

@@ -110,7 +110,7 @@ fn inject(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
     let node = &mut cluster.nodes[index];
     let backup = "trial";
     if matches!(event, Event::Restore) {
-        node.cluster_command_output(&["backup", backup]);
+        node.back_up(backup);
         report(load.began, &format!("{}: backed up", node.name));
         load.hurry();
         sleep(MISSED_TIME);
@@ -137,7 +137,7 @@ fn inject(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
             node.lose_disk();
             let restored = restore(cluster, index, backup);
             assert!(restored.status.success(), "{restored:?}");
-            fs::remove_dir_all(cluster.nodes[index].backup(backup)).expect("removed");
+            fs::remove_dir_all(cluster.nodes[index].backups()).expect("removed");
         }
         Event::WrongClock(offset) => {
             set_clock(node, offset);

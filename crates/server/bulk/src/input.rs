@@ -1,6 +1,7 @@
 //! The file or pipe that `cartwheel import` reads.
 
 mod format;
+pub(crate) mod parts;
 
 use std::fmt::Display;
 use std::fs::File;
@@ -14,6 +15,7 @@ use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
 use cartwheel_riak::shorten;
 use cartwheel_tables::decoding::{Source, decoded};
+use cartwheel_tables::signature;
 use encoding_rs::{Encoding, UTF_8};
 
 pub use self::format::InputFormat;
@@ -29,8 +31,10 @@ pub struct Input {
     /// The bytes of a pipe that were read early.
     ahead: Vec<u8>,
     lines: Option<BufReader<Source>>,
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     name: String,
+    /// The files of a folder, of which `file` is the first. Empty for any other input.
+    pub(crate) parts: Vec<PathBuf>,
     pub(crate) encoding: Option<&'static Encoding>,
     /// The size of the file, if it is known.
     pub size: Option<u64>,
@@ -62,6 +66,9 @@ impl Read for ReadAt {
 
 impl Input {
     pub fn open(path: &Path) -> Result<Self> {
+        if path.is_dir() && !is_standard_stream(path) {
+            return Self::of_folder(path);
+        }
         let (file, name) = if is_standard_stream(path) {
             if io::stdin().is_terminal() {
                 bail!("specify a file, or pipe an export into `-`");
@@ -82,6 +89,32 @@ impl Input {
         })
     }
 
+    fn of_folder(dir: &Path) -> Result<Self> {
+        let parts = parts::find(dir)?;
+        let name = dir.display().to_string();
+        let mut size = 0;
+        for part in &parts {
+            let mut input = Self::open(part)?;
+            if !signature::is_parquet(&input.peek(format::START_BYTES_MAX)?) {
+                bail!(
+                    "{name} is not a backup, nor a folder of Parquet files, because it has {}",
+                    part.display()
+                );
+            }
+            size += input.size.unwrap_or(0);
+        }
+
+        let Some(first) = parts.first() else {
+            bail!("{name} is not a backup, and has no Parquet files");
+        };
+        Ok(Self {
+            name,
+            size: Some(size),
+            parts: parts.clone(),
+            ..Self::open(first)?
+        })
+    }
+
     pub fn of_pipe(pipe: File, name: String) -> Self {
         Self {
             start: None,
@@ -90,6 +123,7 @@ impl Input {
             lines: None,
             path: PathBuf::new(),
             name,
+            parts: Vec::new(),
             encoding: None,
             size: None,
             bytes_read: 0,
@@ -108,6 +142,7 @@ impl Input {
             lines: None,
             path: self.path.clone(),
             name: self.name.clone(),
+            parts: self.parts.clone(),
             ..*self
         })
     }

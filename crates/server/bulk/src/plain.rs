@@ -6,6 +6,7 @@ mod json_stream;
 #[cfg(test)]
 mod laws;
 mod options;
+mod parquet;
 mod reader;
 mod readings;
 mod record;

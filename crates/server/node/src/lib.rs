@@ -46,9 +46,7 @@ pub use admin::health::{KnownHealth, MemberHealth, MemberNotes};
 pub use admin::notes;
 pub use admin::replicas::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 pub use admin::report::FlightReport;
-pub use admin::report::{
-    BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
-};
+pub use admin::report::{BackgroundReport, HintReport, NodeInfo, PartitionReport, PeerReport, Report};
 pub use admin::top;
 pub use admin::types::{TypeReport, TypeRequest};
 pub use admin::waits;

@@ -115,8 +115,8 @@ impl ClientCall {
 #[derive(Debug)]
 pub(crate) enum NodeRequest {
     Status(oneshot::Sender<Report>),
-    /// Asks why the store may be missing data that it should have.
-    LackOfData(oneshot::Sender<Option<String>>),
+    /// Asks whether the cluster has lost data, and no operator has accepted that.
+    HasLostData(oneshot::Sender<bool>),
     Health(CommonSettings, oneshot::Sender<NodeFacts>),
     Cluster(oneshot::Sender<ClusterReport>),
     Directory(oneshot::Sender<Directory>),
@@ -387,7 +387,7 @@ impl Server {
     fn on_node_request(&mut self, request: NodeRequest) {
         match request {
             NodeRequest::Status(answer) => drop(answer.send(self.report())),
-            NodeRequest::LackOfData(answer) => drop(answer.send(self.report().lack_of_data())),
+            NodeRequest::HasLostData(answer) => _ = answer.send(self.has_lost_data()),
             NodeRequest::Health(settings, answer) => drop(answer.send(self.health_facts(&settings))),
             NodeRequest::Cluster(answer) => {
                 let report = ClusterReport::of(&self.about.cluster, &self.node, |node| self.peers.name(node));

@@ -1,65 +1,48 @@
 //! The records of a member in a backup of a cluster, in files that later backups can share.
 //!
-//! Each range of tokens has a stack of *layers*. A layer is an immutable [file](mod@file) of records in key order,
-//! named after its hash. The lowest has all records of the range, and each other one has those that differ from the
-//! layers below. An empty value stands for a removed record.
+//! Each partition has a [stack](Stack) of *layers*. A layer is an immutable [file](mod@file) of records in key order,
+//! named after its hash. Its last page lists the [leaves] of the Merkle tree that it has, and in which it replaces
+//! the layers below. In format 2 there is no such page: a layer replaces single records, and an empty value removes one.
 //!
 //! The *index* is a file of the same kind. Its first page has the store's commit count, and each further one has a
-//! range and the names of its layers. Pages are appended as ranges become durable, and an empty one closes it.
+//! stack. Pages are appended as stacks become durable, and an empty one closes it.
 
 mod file;
+pub mod leaves;
 mod merge;
 mod page;
+mod stack;
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 
+pub(crate) use self::file::frame;
 pub use self::file::{LayerName, LayerWriter};
-use self::file::{PageReader, frame};
+use self::file::{PageReader, read_leaves};
+pub use self::leaves::{Leaves, Summary, leaf_of, partitions_of};
 pub use self::merge::Merged;
 pub use self::page::{Page, PageWriter, StoredRecord};
-use crate::database::{Entry, FIRST_SEQUENCE, Slice, Tokens};
+pub use self::stack::{Layer, Stack};
+use crate::database::{Entry, FIRST_SEQUENCE, Slice};
 use crate::error::EngineError;
 use crate::system::file_system::{copy_file, replace, sync_directory};
 use crate::system::permissions::create_private_directory;
 
 /// The folder with the index and the layers.
 pub const FOLDER: &str = "layers";
-/// The entry with the store's commit count.
-pub const COMMITS: &str = "commits";
+/// The entry with the store's commit count. Its name keeps 0.2.0 from taking the index for one of format 2.
+const COMMITS: &str = "commit-count";
+const COMMITS_OF_FORMAT_2: &str = "commits";
 const INDEX: &str = "index";
-
-/// The layers of one range, from the lowest.
-#[derive(Clone)]
-pub struct Stack {
-    pub tokens: Tokens,
-    pub layers: Vec<LayerName>,
-}
-
-impl Stack {
-    fn to_page(&self) -> Vec<u8> {
-        let tokens = [self.tokens.start(), self.tokens.end()].map(|token| token.to_be_bytes());
-        let names = Vec::from_iter(self.layers.iter().flat_map(|name| name.0.to_be_bytes()));
-        let mut page = PageWriter::default();
-        page.add(tokens.as_flattened(), &names);
-        page.finish(true)
-    }
-
-    fn from_entry((mut tokens, names): StoredRecord) -> Option<Self> {
-        let (names, _) = names.as_chunks();
-        Some(Self {
-            tokens: tokens.try_get_u64().ok()?..=tokens.try_get_u64().ok()?,
-            layers: Vec::from_iter(names.iter().map(|name| LayerName(u64::from_be_bytes(*name)))),
-        })
-    }
-}
 
 pub struct Layers {
     folder: PathBuf,
     pub commits: Bytes,
+    /// `false` in format 2.
+    pub has_leaves: bool,
     /// In token order.
     pub stacks: Vec<Stack>,
     /// The length of the index without the page that closes it.
@@ -99,10 +82,12 @@ impl Layers {
         let first = index.next_page()?.unwrap_or_default();
         let commits = first
             .get(COMMITS)
+            .or(first.get(COMMITS_OF_FORMAT_2))
             .ok_or_else(|| index.damaged("it is not an index"))?;
         let layers = Self {
             folder,
             commits: Bytes::copy_from_slice(commits),
+            has_leaves: first.get(COMMITS).is_some(),
             stacks: Vec::new(),
             index_bytes: index.offset,
         };
@@ -112,7 +97,8 @@ impl Layers {
     fn read_stacks(&mut self, index: &mut PageReader) -> Result<(), EngineError> {
         while let Some(page) = index.next_page()? {
             for entry in page.entries {
-                let stack = Stack::from_entry(entry).ok_or_else(|| index.damaged("it is not an index"))?;
+                let stack = Stack::from_entry(entry, self.has_leaves)
+                    .ok_or_else(|| index.damaged("it is not an index"))?;
                 self.stacks.push(stack);
                 self.index_bytes = index.offset;
             }
@@ -120,32 +106,56 @@ impl Layers {
         Ok(())
     }
 
-    /// Returns the records of one range. Every layer has been checked in full once the last is read.
-    pub fn merged(&self, layers: &[LayerName]) -> Merged {
-        Merged::new(&self.folder, layers)
+    /// Returns the records in the layers of `stack` from the position `start`. Every one of these layers has been
+    /// checked in full once the last record is read.
+    pub fn merged(&self, stack: &Stack, start: usize) -> Merged {
+        Merged::new(&self.folder, &stack.tokens, &stack.layers[start..])
     }
 
     /// Returns all records, in key order.
-    pub fn into_records(self) -> impl Iterator<Item = Result<StoredRecord, EngineError>> {
-        let folder = self.folder;
-        self.stacks
-            .into_iter()
-            .flat_map(move |stack| Merged::new(&folder, &stack.layers))
+    pub fn records(&self) -> impl Iterator<Item = Result<StoredRecord, EngineError>> {
+        self.stacks.iter().flat_map(|stack| self.merged(stack, 0))
     }
 
-    pub fn size_of(&self, layer: LayerName) -> Result<u64, EngineError> {
-        let path = layer.path(&self.folder);
-        let found = path
-            .metadata()
-            .map_err(|error| EngineError::damaged(&path, error))?;
-        Ok(found.len())
+    /// Returns the leaves of `layers`, each as the highest of them has it.
+    pub fn leaves(&self, layers: &[Layer]) -> Result<Leaves, EngineError> {
+        let mut leaves = Leaves::new();
+        for layer in layers {
+            let own = read_leaves(&self.folder, layer)?;
+            if leaves.is_empty() {
+                leaves = own;
+            } else {
+                leaves.extend(own);
+            }
+        }
+        Ok(leaves)
+    }
+
+    pub fn path_of(&self, layer: &Layer) -> PathBuf {
+        layer.name.path(&self.folder)
+    }
+
+    /// Replaces the layers of `stack` from the position `start` by one.
+    pub fn merge(&self, stack: &mut Stack, start: usize) -> Result<(), EngineError> {
+        let mut leaves = self.leaves(&stack.layers[start..])?;
+        // An empty leaf only serves to hide the layers below.
+        leaves.retain(|_, leaf| leaf.records > 0 || start > 0);
+
+        let mut layer = self.new_layer();
+        for entry in self.merged(stack, start) {
+            let (key, record) = entry?;
+            layer.add(&key, &record)?;
+        }
+        stack.layers.truncate(start);
+        stack.layers.extend(layer.finish(&leaves)?);
+        Ok(())
     }
 
     /// Makes the `layers` of an `earlier` backup part of this one, so that either can be deleted.
-    pub fn share(&self, earlier: &Self, layers: &[LayerName]) -> io::Result<()> {
+    pub fn share(&self, earlier: &Self, layers: &[Layer]) -> io::Result<()> {
         for layer in layers {
-            let from = layer.path(&earlier.folder);
-            let to = layer.path(&self.folder);
+            let from = earlier.path_of(layer);
+            let to = self.path_of(layer);
             // A leftover of an interrupted run may be a link, through which a copy would overwrite the original.
             if to.exists() {
                 fs::remove_file(&to)?;
@@ -156,8 +166,8 @@ impl Layers {
         Ok(())
     }
 
-    pub fn new_layer(&self) -> io::Result<LayerWriter> {
-        LayerWriter::create(&self.folder)
+    pub fn new_layer(&self) -> LayerWriter {
+        LayerWriter::new(&self.folder)
     }
 
     /// Durably adds a range, whose layers must be in the folder.
@@ -170,8 +180,8 @@ impl Layers {
 
     /// Closes the index, and deletes the files that it does not name.
     pub fn close(&self) -> io::Result<()> {
-        let names = self.stacks.iter().flat_map(|stack| &stack.layers);
-        let needed = std::collections::BTreeSet::from_iter(names.map(|name| name.path(&self.folder)));
+        let layers = self.stacks.iter().flat_map(|stack| &stack.layers);
+        let needed = std::collections::BTreeSet::from_iter(layers.map(|layer| self.path_of(layer)));
         for entry in fs::read_dir(&self.folder)? {
             let path = entry?.path();
             if !path.ends_with(INDEX) && !needed.contains(&path) {

@@ -3,100 +3,18 @@
 use cartwheel_tables::Value;
 use cartwheel_tables::frame::Kind;
 use num_bigint::{BigInt, BigUint};
-use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use parquet::data_type::{ByteArray, DataType};
 use parquet::errors::ParquetError;
-use parquet::schema::types::ColumnDescriptor;
+
+use crate::meaning::Meaning;
 
 /// Kept small, because a batch keeps its values' pages in memory and copies the values that it converts.
-pub const BATCH_ROWS: usize = 64;
+const BATCH_ROWS: usize = 64;
 pub const DAY_NS: i128 = 86_400_000_000_000;
 const UUID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
-    /// All values of the column are null.
-    Null,
-    Bool,
-    Signed,
-    Unsigned {
-        bits: u32,
-    },
-    Decimal {
-        scale: i32,
-    },
-    Float,
-    /// Text, or any other bytes.
-    Text,
-    Json,
-    Uuid,
-    Float16,
-    Interval,
-    Date,
-    Timestamp {
-        unit_ns: i128,
-        is_utc: bool,
-    },
-    Time {
-        unit_ns: i128,
-    },
-    Duration {
-        unit_ns: i128,
-    },
-}
-
 impl Meaning {
-    /// Determines a column's meaning from its logical type, or from the converted type that older writers
-    /// use.
-    pub fn of(column: &ColumnDescriptor) -> Self {
-        use ConvertedType as Converted;
-
-        let types = (
-            column.logical_type_ref(),
-            column.converted_type(),
-            column.physical_type(),
-        );
-        match types {
-            (Some(LogicalType::Unknown), ..) => Self::Null,
-            (Some(LogicalType::Uuid), ..) => Self::Uuid,
-            (Some(LogicalType::Timestamp(timestamp)), ..) => Self::Timestamp {
-                unit_ns: in_ns(&timestamp.unit),
-                is_utc: timestamp.is_adjusted_to_u_t_c,
-            },
-            (Some(LogicalType::Time(time)), ..) => Self::Time {
-                unit_ns: in_ns(&time.unit),
-            },
-            (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp {
-                unit_ns: 1_000_000,
-                is_utc: true,
-            },
-            (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp {
-                unit_ns: 1_000,
-                is_utc: true,
-            },
-            (_, Converted::TIME_MILLIS, _) => Self::Time { unit_ns: 1_000_000 },
-            (_, Converted::TIME_MICROS, _) => Self::Time { unit_ns: 1_000 },
-            (_, Converted::DATE, _) => Self::Date,
-            (_, Converted::JSON, _) => Self::Json,
-            (_, Converted::INTERVAL, _) => Self::Interval,
-            (Some(LogicalType::Float16), ..) => Self::Float16,
-            (_, Converted::DECIMAL, _) => Self::Decimal {
-                scale: column.type_scale(),
-            },
-            (_, Converted::UINT_32, _) => Self::Unsigned { bits: 32 },
-            (_, Converted::UINT_64, _) => Self::Unsigned { bits: 64 },
-            (.., Type::BOOLEAN) => Self::Bool,
-            (.., Type::INT32 | Type::INT64) => Self::Signed,
-            (.., Type::INT96) => Self::Timestamp {
-                unit_ns: 1,
-                is_utc: false,
-            },
-            (.., Type::FLOAT | Type::DOUBLE) => Self::Float,
-            (.., Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY) => Self::Text,
-        }
-    }
-
     pub const fn kind(self) -> Option<Kind> {
         match self {
             Self::Bool => Some(Kind::Bool),
@@ -145,14 +63,6 @@ pub fn uuid(bytes: &[u8]) -> String {
         text.insert(index, '-');
     }
     text
-}
-
-fn in_ns(unit: &TimeUnit) -> i128 {
-    match unit {
-        TimeUnit::MILLIS => 1_000_000,
-        TimeUnit::MICROS => 1_000,
-        TimeUnit::NANOS => 1,
-    }
 }
 
 /// A [`Value`] that owns its text.

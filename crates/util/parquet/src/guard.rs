@@ -95,7 +95,7 @@ fn schema_elements(file: &mut File) -> Option<u64> {
     }
 }
 
-fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
+pub fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let last = bytes
         .iter()
         .take(VARINT_BYTES_MAX)

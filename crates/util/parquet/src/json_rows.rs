@@ -6,25 +6,29 @@
 //! list it continues. The library's own assembly of rows rounds timestamps, and panics on some types.
 
 mod leaf;
+mod pages;
 mod schema;
 
 use std::fs::File;
-use std::io::Write;
 
 use parquet::basic::Repetition;
 use parquet::errors::{ParquetError, Result};
 use parquet::file::reader::{FileReader, SerializedFileReader};
 
-use self::leaf::Leaf;
+use self::leaf::{Leaf, too_few_values};
 use self::schema::{Field, Node, Shape, json_name};
-use crate::column::Meaning;
 use crate::guard;
+use crate::meaning::{self, Meaning};
 use crate::range_index::RangeIndex;
 
 pub struct JsonRows {
     file: SerializedFileReader<File>,
     columns: Vec<Field>,
+    /// For each leaf column. One that is left out has `Null`.
+    meanings: Vec<Meaning>,
     range_index: Option<RangeIndex>,
+    /// The fields that every row has besides its columns, in JSON.
+    constants: Vec<String>,
     leaves: Vec<Box<dyn Leaf>>,
     next_group: usize,
     rows_left_in_group: i64,
@@ -41,16 +45,37 @@ struct Levels {
 }
 
 impl JsonRows {
-    pub fn new(file: File, row_bytes_max: usize) -> Result<Self, String> {
+    /// Fails if a column has a type that cannot be read. Such a column is left out instead, unless it `is_needed`.
+    pub fn new(file: File, row_bytes_max: usize, is_needed: &dyn Fn(&str) -> bool) -> Result<Self, String> {
         let file = guard::open(file).map_err(|error| error.to_string())?;
         let metadata = file.metadata().file_metadata();
-        for leaf in 0..metadata.schema_descr().num_columns() {
+        let columns = guard::catch(|| schema::columns(metadata.schema()));
+        let mut columns = columns.map_err(|error| error.to_string())?;
+
+        let mut meanings = Vec::new();
+        for (leaf, meaning) in meaning::of_leaves(metadata).into_iter().enumerate() {
             guard::check_compression(&file, leaf)?;
+            let meaning = match meaning {
+                Ok(Meaning::Duration { .. }) => Err("Duration".to_owned()),
+                other => other,
+            };
+            if let Err(name) = &meaning {
+                let column = metadata.schema_descr().get_column_root(leaf).name();
+                if is_needed(column) {
+                    return Err(format!(
+                        "the column `{column}` has the type {name}, which cannot be read; cast it to text or a number \
+                         when you write the file, or leave it out"
+                    ));
+                }
+                columns.retain(|field| !field.node.leaves.contains(&leaf));
+            }
+            meanings.push(meaning.unwrap_or(Meaning::Null));
         }
 
-        let columns = guard::catch(|| schema::columns(metadata.schema()));
         Ok(Self {
-            columns: columns.map_err(|error| error.to_string())?,
+            columns,
+            meanings,
+            constants: Vec::new(),
             range_index: RangeIndex::of(metadata),
             file,
             leaves: Vec::new(),
@@ -75,9 +100,19 @@ impl JsonRows {
             .columns()
             .iter();
         leaves
-            .filter(|leaf| leaf.path().parts().len() == 1 && Meaning::of(leaf) == Meaning::Text)
-            .map(|leaf| leaf.name().to_owned())
+            .zip(&self.meanings)
+            .filter(|(leaf, meaning)| leaf.path().parts().len() == 1 && **meaning == Meaning::Text)
+            .map(|(leaf, _)| leaf.name().to_owned())
             .collect()
+    }
+
+    /// Adds a column with the same text or null in every row, unless the file has one with that `name`.
+    pub fn add_constant(&mut self, name: &str, value: Option<&str>) {
+        let name = json_name(name);
+        if self.columns.iter().all(|column| column.name != name) {
+            self.constants
+                .push(format!("{name}{}", serde_json::Value::from(value)));
+        }
     }
 
     pub fn next_row(&mut self) -> Result<Option<Vec<u8>>, String> {
@@ -101,10 +136,15 @@ impl JsonRows {
         };
         row.write_struct(&self.columns)?;
         let mut json = row.json;
-        if let Some(index) = &self.range_index {
+        let index = self.range_index.as_ref();
+        let index = index.map(|index| format!("{}{}", json_name(&index.name), index.at(self.row)));
+        for field in index.iter().chain(&self.constants) {
             json.pop();
-            let comma = if self.columns.is_empty() { "" } else { "," };
-            write!(json, "{comma}{}{}}}", json_name(&index.name), index.at(self.row))?;
+            if json.len() > 1 {
+                json.push(b',');
+            }
+            json.extend(field.bytes());
+            json.push(b'}');
         }
         Ok(Some(json))
     }
@@ -113,8 +153,8 @@ impl JsonRows {
         self.leaves.clear();
         let group = self.file.get_row_group(self.next_group)?;
         for (index, column) in group.metadata().schema_descr().columns().iter().enumerate() {
-            self.leaves
-                .push(leaf::open(group.get_column_reader(index)?, Meaning::of(column)));
+            let pages = group.get_column_page_reader(index)?;
+            self.leaves.push(leaf::open(column, pages, self.meanings[index]));
         }
 
         self.rows_left_in_group = group.metadata().num_rows();
@@ -145,7 +185,10 @@ impl Row<'_> {
     }
 
     fn write(&mut self, node: &Node) -> Result<()> {
-        let is_present = self.leaves[node.leaves.start].peek()?.definition >= node.levels.definition;
+        let next = self.leaves[node.leaves.start]
+            .peek()?
+            .ok_or_else(too_few_values)?;
+        let is_present = next.definition >= node.levels.definition;
         if !is_present {
             for leaf in &mut self.leaves[node.leaves.clone()] {
                 leaf.skip()?;
@@ -178,7 +221,8 @@ impl Row<'_> {
 
     fn write_elements(&mut self, node: &Node) -> Result<()> {
         self.write_shape(node)?;
-        while self.leaves[node.leaves.start].continues(node.levels.repetition)
+        while let Some(next) = self.leaves[node.leaves.start].peek()?
+            && next.repetition == node.levels.repetition
             && self.json.len() <= self.bytes_max
         {
             self.json.push(b',');

@@ -9,7 +9,8 @@ use num_bigint::BigInt;
 use parquet::data_type::{ByteArray, FixedLenByteArray, Int96};
 use serde::de::IgnoredAny;
 
-use crate::column::{DAY_NS, Meaning, uuid};
+use crate::column::{DAY_NS, uuid};
+use crate::meaning::Meaning;
 
 const SECOND_NS: i128 = 1_000_000_000;
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
@@ -95,7 +96,10 @@ fn write_integer(integer: i128, meaning: Meaning, out: &mut Vec<u8>) -> io::Resu
         {
             write!(out, "\"{}infinity\"", if integer < 0 { "-" } else { "" })
         }
-        _ => write!(out, "{integer}"),
+        Meaning::Signed => write!(out, "{integer}"),
+        _ => Err(io::Error::other(format!(
+            "its value {integer} is out of the range of its type"
+        ))),
     }
 }
 
@@ -138,12 +142,13 @@ fn write_bytes(bytes: &[u8], meaning: Meaning, out: &mut Vec<u8>) -> io::Result<
             let [months, days, ms] = [months, days, ms].map(|bytes| u32::from_le_bytes(*bytes));
             write!(out, r#"{{"months":{months},"days":{days},"milliseconds":{ms}}}"#)
         }
-        _ => match str::from_utf8(bytes) {
+        (Meaning::Text | Meaning::Json, _) => match str::from_utf8(bytes) {
             Ok(text) if meaning == Meaning::Json && serde_json::from_str::<IgnoredAny>(text).is_ok() => {
                 out.write_all(text.as_bytes())
             }
             Ok(text) => Ok(serde_json::to_writer(out, text)?),
             Err(_) => write!(out, r#"{{"base64":"{}"}}"#, BASE64_STANDARD.encode(bytes)),
         },
+        _ => Err(io::Error::other("a value does not fit its type")),
     }
 }

@@ -5,6 +5,7 @@ mod column;
 mod guard;
 mod json_rows;
 mod json_value;
+mod meaning;
 mod range_index;
 mod reader;
 mod writer;

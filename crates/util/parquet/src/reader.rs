@@ -9,13 +9,16 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 
-use crate::column::{Cursor, Meaning};
+use crate::column::Cursor;
+use crate::guard;
+use crate::meaning::{self, Meaning};
 use crate::range_index::RangeIndex;
-use crate::{arrow_schema, guard};
 
 pub struct Reader {
     file: SerializedFileReader<File>,
     names: Vec<String>,
+    /// For each leaf column.
+    meanings: Vec<Result<Meaning, String>>,
     selected: Vec<Selected>,
     /// One entry per column, `None` unless it is selected.
     cursors: Vec<Option<Cursor>>,
@@ -40,6 +43,7 @@ impl Reader {
         let names: Vec<String> = fields.iter().map(|field| field.name().to_owned()).collect();
         let cursors = names.iter().map(|_| None).collect();
         let mut reader = Self {
+            meanings: meaning::of_leaves(file.metadata().file_metadata()),
             file,
             names,
             selected: Vec::new(),
@@ -104,10 +108,6 @@ impl Reader {
             .flatten()
     }
 
-    fn metadata_value(&self, key: &str) -> Option<&str> {
-        self.key_values().find(|pair| pair.key == key)?.value.as_deref()
-    }
-
     /// Finds out where a column is stored and what its values mean. Returns `None` for lists, structs and
     /// unsupported types.
     fn describe(&self, column: usize) -> Option<Selected> {
@@ -118,17 +118,9 @@ impl Reader {
             return None;
         }
 
-        let mut meaning = Meaning::of(&stored);
+        let meaning = *self.meanings[leaf].as_ref().ok()?;
         if matches!(meaning, Meaning::Float16 | Meaning::Interval) {
             return None;
-        }
-
-        // Only the Arrow schema distinguishes durations from plain integers.
-        if meaning == Meaning::Signed
-            && let Some(arrow) = self.metadata_value(arrow_schema::KEY)
-            && let Some(unit_ns) = arrow_schema::duration_unit_ns(arrow, column)
-        {
-            meaning = Meaning::Duration { unit_ns };
         }
 
         Some(Selected {

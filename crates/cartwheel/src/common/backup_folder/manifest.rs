@@ -9,15 +9,15 @@ use anyhow::{Result, anyhow, bail};
 use cartwheel_cli::files::cannot_write;
 use cartwheel_cli::output::{counted, shell_path};
 use cartwheel_core::Quorum;
-use cartwheel_store::{Store, replace_file, size_of_tree};
+use cartwheel_store::{BackupChecker, Reads, Store, VerifiedBackup, replace_file, size_of_tree};
 use serde::{Deserialize, Serialize};
 
 use super::{Redundancy, member_folder};
 use crate::common::duration::{date, now_ms};
 
 pub const MANIFEST: &str = "backup.json";
-/// In format 1, each member has an engine instead of layers.
-pub const FORMAT: u32 = 2;
+/// In format 1, each member has an engine instead of layers. In format 2, the layers do not list their leaves.
+pub const FORMAT: u32 = 3;
 
 /// How long after it began an unfinished backup can be resumed. With nightly backups, a retry in the same
 /// night continues the attempt, whereas the next night's run starts afresh.
@@ -44,6 +44,12 @@ pub struct Manifest {
     /// The number of partitions that had lost data, which no operator had accepted yet.
     #[serde(default)]
     pub lost_partitions: usize,
+    /// Whether the backup was made with `--full`.
+    #[serde(default)]
+    pub full: bool,
+    /// The time of the last erasure before the backup began, or 0.
+    #[serde(default)]
+    pub erased_ms: u64,
     pub members: BTreeMap<String, Member>,
 }
 
@@ -56,9 +62,30 @@ pub struct Member {
     /// The number of records that the member could not read.
     #[serde(default)]
     pub damaged_records: u64,
-    /// Whether files have been removed or truncated since the member was copied.
+    /// What a check has found wrong with its files.
     #[serde(skip)]
-    pub is_damaged: bool,
+    pub damage: Option<String>,
+}
+
+impl Member {
+    /// Returns whether the backup cannot count on this member's copy of a write.
+    pub fn is_absent(&self) -> bool {
+        self.late || self.copied.is_none() || self.damage.is_some()
+    }
+
+    /// Takes the result of checking the `folder` of this member, which is called `name`.
+    pub fn on_checked(&mut self, name: &str, folder: &Path, result: Result<&VerifiedBackup, String>) {
+        let expected = self.copied.map(|copied| copied.records);
+        self.damage = match result {
+            Ok(found)
+                if found.owner.node == name && found.records.is_none_or(|count| Some(count) == expected) =>
+            {
+                None
+            }
+            Ok(_) => Some(format!("{} does not belong to this backup", folder.display())),
+            Err(why) => Some(why),
+        };
+    }
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -74,7 +101,7 @@ pub enum State {
     Unfinished,
     /// Too many members are missing, so acknowledged writes may be missing too.
     Insufficient,
-    /// Files have been lost since the backup was made.
+    /// Too many members are missing, some of them because their files have been lost or damaged since.
     Damaged,
     /// The backup has every write that a majority had acknowledged when it began.
     Usable,
@@ -87,7 +114,7 @@ pub fn is_recent(began_ms: u64) -> bool {
 }
 
 impl Manifest {
-    /// Reads the manifest of `dir`, and checks the sizes of its members. Returns `None` if there is none.
+    /// Reads the manifest of `dir`, but no other file. Returns `None` if there is none.
     pub fn read(dir: &Path) -> Result<Option<Self>> {
         let path = dir.join(MANIFEST);
         let bytes = match cartwheel_node::bounded_file::read(&path) {
@@ -105,19 +132,48 @@ impl Manifest {
             bail!("{} is damaged, or from a later release", path.display());
         }
 
-        for (name, member) in &mut manifest.members {
-            let Some(copied) = member.copied else { continue };
-            let folder = member_folder(dir, name);
-            member.is_damaged = size_of_tree(&folder) < copied.bytes;
-
-            // Release 0.1.3 does not record the redundancy.
-            if manifest.redundancy.is_none()
-                && let Ok(Some(cluster)) = Store::saved_cluster(&folder)
-            {
-                manifest.redundancy = Some(Redundancy::of(&cluster, Quorum::Majority));
-            }
+        // Release 0.1.3 does not record the redundancy.
+        if manifest.redundancy.is_none() {
+            let mut folders = manifest
+                .present()
+                .into_iter()
+                .map(|name| member_folder(dir, &name));
+            let cluster = folders.find_map(|folder| Store::saved_cluster(&folder).ok()?);
+            manifest.redundancy = cluster.map(|cluster| Redundancy::of(&cluster, Quorum::Majority));
         }
         Ok(Some(manifest))
+    }
+
+    /// Like [`Self::read`], but also finds the members whose files are missing or have another size.
+    pub fn read_checked(dir: &Path) -> Result<Option<Self>> {
+        let mut manifest = Self::read(dir)?;
+        if let Some(manifest) = &mut manifest {
+            manifest.check(dir, &BackupChecker::default(), &mut |_| false);
+        }
+        Ok(manifest)
+    }
+
+    /// Finds the damaged members of the backup in `dir`. Returns the size of the files that it has not read.
+    pub fn check(&mut self, dir: &Path, checker: &BackupChecker, reads: &mut Reads<'_>) -> u64 {
+        let mut unread_bytes = 0;
+        for (name, member) in &mut self.members {
+            let Some(copied) = member.copied else { continue };
+            let folder = member_folder(dir, name);
+            // Only format 3 records the size of each file.
+            let result = if self.cartwheel_backup < 3 && size_of_tree(&folder) < copied.bytes {
+                Err(format!("files of {} have been lost", folder.display()))
+            } else {
+                checker.check(&folder, reads).map_err(|why| why.to_string())
+            };
+            unread_bytes += result.as_ref().map_or(0, |found| found.unread_bytes);
+            member.on_checked(name, &folder, result.as_ref().map_err(String::clone));
+        }
+        unread_bytes
+    }
+
+    pub fn is_of_same_cluster(&self, other: &Self) -> bool {
+        let identities = self.identity.as_ref().zip(other.identity.as_ref());
+        self.cluster == other.cluster && identities.is_none_or(|(own, other)| own == other)
     }
 
     pub fn write(&self, dir: &Path) -> Result<()> {
@@ -127,13 +183,15 @@ impl Manifest {
     }
 
     pub fn state(&self) -> State {
-        let absent = self.names(|member| member.late || member.copied.is_none());
-        if self.members.values().any(|member| member.is_damaged) {
-            State::Damaged
-        } else if self.unfinished || self.present().is_empty() {
-            State::Unfinished
-        } else if self.missing().is_empty() || self.tolerates(absent.len()) {
+        let is_unfinished = self.unfinished || self.present().is_empty();
+        if !is_unfinished
+            && (self.missing().is_empty() || self.tolerates(self.names(Member::is_absent).len()))
+        {
             State::Usable
+        } else if !self.damaged().is_empty() {
+            State::Damaged
+        } else if is_unfinished {
+            State::Unfinished
         } else {
             State::Insufficient
         }
@@ -158,12 +216,26 @@ impl Manifest {
 
     /// Returns the members whose backups can be read.
     pub fn present(&self) -> Vec<String> {
-        self.names(|member| member.copied.is_some() && !member.is_damaged)
+        self.names(|member| member.copied.is_some() && member.damage.is_none())
     }
 
     /// Returns the members that the backup lacks, in whole or in part.
     pub fn missing(&self) -> Vec<String> {
-        self.names(|member| member.copied.is_none() || member.is_damaged)
+        self.names(|member| member.copied.is_none() || member.damage.is_some())
+    }
+
+    pub fn damaged(&self) -> Vec<String> {
+        self.names(|member| member.damage.is_some())
+    }
+
+    /// Says what is wrong with the files of the damaged members.
+    pub fn damage(&self) -> String {
+        Vec::from_iter(
+            self.members
+                .values()
+                .filter_map(|member| member.damage.as_deref()),
+        )
+        .join("; ")
     }
 
     /// Returns the members that match `filter`.
@@ -184,8 +256,7 @@ impl Manifest {
 
         // For the key of a damaged record, its member is as good as absent.
         let damaged = self.names(|member| member.damaged_records > 0);
-        let absent =
-            self.names(|member| member.damaged_records > 0 || member.late || member.copied.is_none());
+        let absent = self.names(|member| member.damaged_records > 0 || member.is_absent());
         if damaged.is_empty() || self.tolerates(absent.len()) {
             return None;
         }
@@ -208,12 +279,16 @@ impl Manifest {
     }
 
     fn caveat_about_members(&self) -> Option<String> {
-        let missing = self.missing();
-        let late = self.names(|member| member.late && member.copied.is_some());
+        let missing = self.names(|member| member.copied.is_none());
+        let damaged = self.damaged();
+        let late = self.names(|member| member.late && member.copied.is_some() && member.damage.is_none());
 
         let mut reasons = Vec::new();
         if !missing.is_empty() {
             reasons.push(format!("lacks {}", missing.join(", ")));
+        }
+        if !damaged.is_empty() {
+            reasons.push(format!("has damaged files of {}", damaged.join(", ")));
         }
         if !late.is_empty() {
             reasons.push(format!("got {} only after an outage", late.join(", ")));
@@ -225,7 +300,7 @@ impl Manifest {
         let risk = self
             .redundancy
             .as_ref()?
-            .writes_at_risk(missing.len() + late.len());
+            .writes_at_risk(missing.len() + damaged.len() + late.len());
         Some(format!("{}, so {risk}", reasons.join(" and ")))
     }
 
@@ -248,24 +323,32 @@ impl Manifest {
             State::Usable => return Ok(()),
             State::Unfinished => format!("the copying that {} has not finished", self.period()),
             State::Insufficient => format!("it lacks {missing}, so acknowledged writes may be missing"),
-            State::Damaged => {
-                let damaged = self.names(|member| member.is_damaged).join(", ");
-                format!("files of {damaged} have been lost")
-            }
+            State::Damaged => self.damage(),
         };
 
         let mut advice = "use another backup".to_owned();
         if self.state() == State::Unfinished {
             advice.insert_str(0, "resume it with `backup create`, or ");
         }
-        let present = self.present();
-        if !present.is_empty() {
-            advice += ", or read what this one has with `cartwheel export salvaged.jsonl";
-            for name in present {
-                advice += &format!(" --from-backup {}", shell_path(&member_folder(dir, &name)));
-            }
-            advice += "`; `restore` accepts those folders too";
+        let readable = self.names(|member| member.copied.is_some());
+        if !readable.is_empty() {
+            advice += &format!(
+                ", or {}; `restore` accepts intact folders too",
+                salvage_advice(dir, &readable)
+            );
         }
         bail!("{} is incomplete: {why}; {advice}", shell_path(dir))
     }
+}
+
+/// Says how to read the `members` of the backup in `dir`, although they may lack writes.
+pub fn salvage_advice(dir: &Path, members: &[String]) -> String {
+    let folders = members.iter().map(|name| member_folder(dir, name));
+    let options = folders
+        .filter(|folder| folder.exists())
+        .map(|folder| format!(" --from-backup {}", shell_path(&folder)));
+    format!(
+        "read what this one has with `cartwheel export salvaged.jsonl{}`",
+        String::from_iter(options)
+    )
 }

@@ -1,15 +1,22 @@
 //! What a rollback checks besides the keys that it sends: the age of the file, and the keys that it lacks.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
+use cartwheel_bulk::json::decode_key;
+use cartwheel_bulk::plain::Format;
+use cartwheel_core::Key;
 use cartwheel_node::data::{KeyLine, ReplaceOutcome, Window};
 
 use super::summary::ListedKey;
 use super::window::{Period, why_maybe_too_recent, why_too_recent};
 use super::{File, Import};
 use crate::common::duration::date;
-use crate::data::doubts::doubts_about_listings;
+use crate::data::doubts::wait_for_hints;
 use crate::data::export_file::last_written_us;
-use crate::data::pages::{self, Pages};
+use crate::data::names::Bucket;
+use crate::data::pages;
+use crate::data::scan::{Scan, Sink, listings_max};
 
 impl Import<'_> {
     /// Returns when the versions in `line` were written, if this is a rollback from a file that has times.
@@ -43,7 +50,8 @@ impl Import<'_> {
 
     pub(super) async fn list_keys_not_in_file(&mut self, window: Window) -> Result<()> {
         self.bar.set_message("looking for keys that the file lacks");
-        let doubts = doubts_about_listings(self.client).await;
+        let client = self.client;
+        let (nodes, doubts) = wait_for_hints(client).await;
 
         if let File::Export(reader) = &self.file {
             for scope in &reader.scopes {
@@ -51,15 +59,14 @@ impl Import<'_> {
             }
         }
 
-        for bucket in std::mem::take(&mut self.buckets) {
-            let mut pages = Pages::new(self.client, "export", bucket.request());
-            while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
-                for line in lines {
-                    if !self.seen.contains(&self.hash_of(&line)) {
-                        self.count_not_in_file(&line, window);
-                    }
-                }
-            }
+        let buckets = Vec::from_iter(self.buckets.iter().cloned());
+        let types = BTreeSet::from_iter(buckets.iter().map(|bucket| bucket.bucket_type.0.clone()));
+        let mut sink = KeysNotInFile { import: self, window };
+        let mut scan = Scan::new(&mut sink);
+        let is_done =
+            buckets.len() > listings_max(&nodes).max(1) && scan.read_ranges(client, &nodes, &types).await?;
+        if !is_done {
+            scan.read_listings(client, buckets).await?;
         }
 
         if !doubts.is_empty() {
@@ -85,5 +92,40 @@ impl Import<'_> {
 
         self.summary.add_not_in_file(line, listed.written);
         self.list(listed);
+    }
+}
+
+struct KeysNotInFile<'a, 'b> {
+    import: &'a mut Import<'b>,
+    window: Window,
+}
+
+impl Sink for KeysNotInFile<'_, '_> {
+    fn format(&self) -> Format {
+        Format::Export
+    }
+
+    fn add(&mut self, line: &KeyLine) -> Result<()> {
+        if !self.import.seen.contains(&self.import.hash_of(line)) {
+            self.import.count_not_in_file(line, self.window);
+        }
+        Ok(())
+    }
+
+    fn add_encoded(&mut self, key: &Key, line: &[u8]) -> Result<()> {
+        let bucket = Bucket {
+            bucket_type: key.bucket_type().into(),
+            name: key.bucket().into(),
+        };
+        if self.import.buckets.contains(&bucket) {
+            self.add(&decode_key(line)?)?;
+        }
+        Ok(())
+    }
+
+    fn show_progress(&self, _: usize, place: &str) {
+        self.import
+            .bar
+            .set_message(format!("looking for keys that the file lacks, at {place}"));
     }
 }

@@ -45,6 +45,9 @@ pub struct Summary {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<CopiedUsers>,
     pub warnings: Vec<String>,
+    /// Whether the source of the file is known to have lost keys.
+    #[serde(skip)]
+    pub has_lost_data: bool,
     /// Why the import stopped early.
     pub error: Option<String>,
 }

@@ -1,35 +1,30 @@
-//! `cartwheel backup list` and `prune`, for the backups in a folder or on the nodes.
+//! The backups in a folder, and what is known about their files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use anyhow::{Error, Result, anyhow, bail};
+use anyhow::Result;
 use cartwheel_cli::output::{print_progress, spinner, warn};
 use cartwheel_cli::table::Table;
-use cartwheel_node::backups::{NodeBackup, PruneRequest};
-use cartwheel_store::size_of_tree;
+use cartwheel_store::{BackupChecker, FileId, Reads, size_of_tree};
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use super::retention::{self, obsolete, successors};
-use crate::common::backup_folder::{self, MANIFEST, Manifest, State};
-use crate::common::client::Client;
+use super::retention::{self, Policy};
+use crate::common::backup_folder::{self, MANIFEST, Manifest, Member, State, member_folder};
 use crate::common::duration::{age, date};
-use crate::common::survey::{NodeSurvey, members};
 
-/// Generous, because a node first verifies a backup that it keeps.
-const PRUNE_TIMEOUT: Duration = Duration::from_hours(6);
+/// How much `backup list` reads to check checksums.
+const LIST_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Serialize)]
 pub struct Backup {
     pub name: String,
-    pub cluster: String,
-    #[serde(skip)]
-    pub identity: Option<String>,
-    /// Empty for a backup on the nodes.
+    cluster: String,
     #[serde(skip)]
     pub path: PathBuf,
+    #[serde(skip)]
+    pub manifest: Manifest,
     pub began_ms: u64,
     ended_ms: Option<u64>,
     bytes: u64,
@@ -37,105 +32,114 @@ pub struct Backup {
     complete: bool,
     pub usable: bool,
     pub protected: bool,
-    /// Whether this command has read the whole backup, and found it intact.
-    #[serde(skip)]
-    pub is_verified: bool,
+    /// Whether this command has checked the checksums of all its files.
+    verified: bool,
     #[serde(skip)]
     pub state: State,
-    /// Whether any member is finished, so that values can be read from it.
-    #[serde(skip)]
-    pub has_values: bool,
-    /// Whether the cluster had lost data, which an earlier backup may still have.
-    #[serde(skip)]
-    pub follows_loss: bool,
-    /// The members that the backup lacks, or that did not respond.
+    /// The members that the backup lacks, or whose files are damaged.
     missing: Vec<String>,
     /// Which writes a usable backup may lack, and why.
     caveat: Option<String>,
 }
 
 impl Backup {
-    fn in_folder(path: PathBuf, manifest: Manifest) -> Self {
+    pub fn new(path: PathBuf, manifest: Manifest) -> Self {
         let state = manifest.state();
         let usable = state == State::Usable;
         let missing = manifest.missing();
+        let copied = manifest.members.values().filter_map(|member| member.copied);
         Self {
             name: path.display().to_string(),
-            bytes: size_of_tree(&path),
+            cluster: manifest.cluster.clone(),
+            bytes: if usable {
+                copied.map(|copied| copied.bytes).sum()
+            } else {
+                size_of_tree(&path)
+            },
             protected: backup_folder::is_protected(&path),
-            is_verified: false,
+            verified: false,
             path,
             complete: usable && missing.is_empty(),
             usable,
             state,
-            has_values: !manifest.present().is_empty(),
-            follows_loss: manifest.loss().is_some(),
             missing,
             caveat: if usable { manifest.caveat() } else { None },
             began_ms: manifest.began_ms,
             ended_ms: manifest.ended_ms,
-            cluster: manifest.cluster,
-            identity: manifest.identity,
+            manifest,
         }
     }
 
-    /// Returns a backup from `cluster backup` whose parts have yet to be counted.
-    pub fn on_nodes(name: &str, cluster: &str, began_ms: u64) -> Self {
-        Self {
-            name: name.to_owned(),
-            cluster: cluster.to_owned(),
-            identity: None,
-            path: PathBuf::new(),
-            began_ms,
-            ended_ms: None,
-            bytes: 0,
-            complete: false,
-            usable: false,
-            protected: false,
-            is_verified: false,
-            state: State::Insufficient,
-            has_values: false,
-            follows_loss: false,
-            missing: Vec::new(),
-            caveat: None,
+    /// Returns whether any member is finished, so that values may be read from it.
+    pub fn has_values(&self) -> bool {
+        self.manifest
+            .members
+            .values()
+            .any(|member| member.copied.is_some())
+    }
+
+    pub fn is_in_use(&self) -> bool {
+        backup_folder::lock(&self.path).is_err()
+    }
+
+    fn check(&mut self, checker: &BackupChecker, reads: &mut Reads<'_>) {
+        let mut manifest = self.manifest.clone();
+        let verified = manifest.check(&self.path, checker, reads) == 0;
+        *self = Self {
+            verified,
+            ..Self::new(self.path.clone(), manifest)
+        };
+    }
+
+    /// Checks this backup before it stays in place of an older one.
+    ///
+    /// The files that it shares with that one, `replaced`, need no reading, because their damage would affect both
+    /// alike. That no longer holds if this one lacks a member that the other has.
+    pub fn check_before_deleting(
+        &mut self,
+        replaced: Option<&Manifest>,
+        shared: &HashSet<FileId>,
+        checker: &BackupChecker,
+    ) {
+        if self.verified {
+            return;
+        }
+        let _bar = spinner("verifying a backup");
+        self.check(checker, &mut |file| !shared.contains(&file.id));
+
+        let excused = replaced
+            .map(|replaced| replaced.names(Member::is_absent))
+            .unwrap_or_default();
+        if !self.verified
+            && self
+                .manifest
+                .names(Member::is_absent)
+                .iter()
+                .any(|name| !excused.contains(name))
+        {
+            self.check(checker, &mut |_| true);
+        }
+
+        if !self.manifest.damaged().is_empty() {
+            let verdict = if self.usable {
+                "is still usable"
+            } else {
+                "does not count as a backup"
+            };
+            warn(&format!(
+                "{} is damaged, and {verdict}: {}",
+                self.name,
+                self.manifest.damage()
+            ));
         }
     }
 
-    /// Counts the part that `member` has. Unlike `backup create`, `cluster backup` does not copy the members
-    /// in the order in which records move between them, so its backup is usable only with every part.
-    fn add_part(&mut self, member: &str, part: &NodeBackup) {
-        self.began_ms = self.began_ms.min(part.began_ms);
-        self.bytes += part.bytes;
-        if part.finished {
-            self.has_values = true;
-            self.missing.retain(|name| name != member);
-        }
-
-        if self.missing.is_empty() {
-            self.complete = true;
-            self.usable = true;
-            self.state = State::Usable;
-        }
-    }
-
-    /// Records the result of reading the whole backup. A corrupt one is no longer usable.
-    pub fn on_verified(&mut self, result: Result<()>) {
-        match result {
-            Ok(()) => self.is_verified = true,
-            Err(why) => {
-                warn(&format!(
-                    "{} may be corrupt, and does not count as a backup: {why}",
-                    self.name
-                ));
-                self.usable = false;
-                self.complete = false;
-                self.state = State::Damaged;
-            }
-        }
-    }
-
-    pub fn is_being_copied(&self) -> bool {
-        self.state == State::Unfinished && backup_folder::lock(&self.path).is_err()
+    /// Returns the files that a later backup may share.
+    pub fn files(&self) -> HashSet<FileId> {
+        let members = self.manifest.members.keys();
+        members
+            .flat_map(|name| FileId::all_in(&member_folder(&self.path, name)))
+            .collect()
     }
 
     fn describe_state(&self) -> String {
@@ -154,23 +158,12 @@ impl Backup {
 pub struct Catalog {
     /// Newest first.
     pub backups: Vec<Backup>,
-    /// The members that hold the backups. Empty for a folder.
-    nodes: Vec<Result<Client, String>>,
     /// The number of folders whose manifests could not be read.
     pub unreadable: usize,
 }
 
 impl Catalog {
-    fn new(mut backups: Vec<Backup>, nodes: Vec<Result<Client, String>>) -> Self {
-        backups.sort_by_key(|backup| std::cmp::Reverse(backup.began_ms));
-        Self {
-            backups,
-            nodes,
-            unreadable: 0,
-        }
-    }
-
-    /// Finds the backups in `dir`, which may be one itself.
+    /// Finds the backups in `dir`, which may be one itself. Only their manifests are read.
     pub fn of_folder(dir: &Path) -> Result<Self> {
         let folders = if dir.join(MANIFEST).exists() {
             vec![dir.to_owned()]
@@ -182,12 +175,13 @@ impl Catalog {
         let mut unreadable = 0;
         for path in folders.into_iter().filter(|path| !path.ends_with("lost+found")) {
             match Manifest::read(&path) {
-                Ok(Some(manifest)) => backups.push(Backup::in_folder(path, manifest)),
-                Ok(None) if path.join("identity").exists() => print_progress(&format!(
-                    "cartwheel: skipping {}, which belongs to one node; omit DIR for the backups on \
-                     the nodes",
-                    path.display()
-                )),
+                Ok(Some(manifest)) => backups.push(Backup::new(path, manifest)),
+                Ok(None) if path.join("identity").exists() => {
+                    print_progress(&format!(
+                        "cartwheel: skipping {}, which belongs to one node",
+                        path.display()
+                    ));
+                }
                 Ok(None) => {}
                 Err(why) => {
                     warn(&why);
@@ -195,41 +189,23 @@ impl Catalog {
                 }
             }
         }
-        Ok(Self {
-            unreadable,
-            ..Self::new(backups, Vec::new())
-        })
+        backups.sort_by_key(|backup| std::cmp::Reverse(backup.began_ms));
+        Ok(Self { backups, unreadable })
     }
 
-    pub async fn of_nodes(client: &Client) -> Result<Self> {
-        let cluster = client.cluster().await?.cluster;
-        let members = members(client).await?;
-
-        let mut backups = BTreeMap::new();
-        let mut nodes = Vec::new();
-        for member in &members {
-            let found = backups_on(member, client).await;
-            for part in found.iter().flatten() {
-                let backup = backups.entry(part.name.clone()).or_insert_with(|| Backup {
-                    missing: members.iter().map(|member| member.name.clone()).collect(),
-                    ..Backup::on_nodes(&part.name, &cluster, part.began_ms)
-                });
-                backup.add_part(&member.name, part);
-            }
-
-            let node = found.and(member.client(client));
-            nodes.push(node.map_err(|why| format!("the backups of {} are unknown: {why}", member.name)));
+    /// Checks the sizes of all files, and the checksums of the newest.
+    pub fn check_newest(&mut self) {
+        let checker = BackupChecker::default();
+        let bar = spinner("{pos} backups checked");
+        let mut left = LIST_BYTES_MAX;
+        for backup in &mut self.backups {
+            backup.check(&checker, &mut |file| {
+                left.checked_sub(file.bytes)
+                    .inspect(|rest| left = *rest)
+                    .is_some()
+            });
+            bar.inc(1);
         }
-        Ok(Self::new(backups.into_values().collect(), nodes))
-    }
-
-    pub fn check_all_responded(&self) -> Result<()> {
-        for node in &self.nodes {
-            if let Err(why) = node {
-                bail!("{why}");
-            }
-        }
-        Ok(())
     }
 
     pub fn table(&self) -> String {
@@ -248,69 +224,33 @@ impl Catalog {
 
         if table.is_empty() {
             "there are no backups".into()
-        } else {
+        } else if self.backups.iter().all(|backup| backup.verified) {
             table.to_string()
+        } else {
+            format!(
+                "{table}\nOf some files, only the size was checked. `cartwheel backup verify` reads a whole backup."
+            )
         }
     }
 
-    /// Verifies each usable backup that `prune` would keep in place of an older one. Fails if the newest of a
-    /// cluster is corrupt.
-    pub async fn verify_survivors(&mut self, keep: usize) -> Result<()> {
-        while let Some(index) = retention::unverified_survivor(&self.backups, &obsolete(&self.backups, keep))
-        {
-            let backup = &self.backups[index];
-            let result = if self.nodes.is_empty() {
-                super::verify::verify_all(&backup.path).map(drop)
-            } else {
-                // All members verify before any deletes. Otherwise one could delete its part of the last good
-                // backup before another finds that this one is damaged.
-                let _bar = spinner("verifying a backup");
-                self.prune_on_nodes(&backup.name, &[]).await
-            };
-
-            if successors(&self.backups, backup).next().is_none() {
-                result.as_ref().map_err(unverified)?;
-            }
-            self.backups[index].on_verified(result);
+    /// Returns what `backup prune` deletes, newest first.
+    pub fn into_obsolete(self, policy: &Policy) -> Vec<Backup> {
+        let mut clusters: BTreeMap<_, Vec<Backup>> = BTreeMap::new();
+        for backup in self.backups.into_iter().filter(|backup| !backup.protected) {
+            let cluster = (backup.cluster.clone(), backup.manifest.identity.clone());
+            clusters.entry(cluster).or_default().push(backup);
         }
-        Ok(())
+
+        let checker = BackupChecker::default();
+        let mut obsolete = Vec::new();
+        for mut backups in clusters.into_values() {
+            let doomed = retention::choose(&mut backups, policy, retention::obsolete, |survivor, _| {
+                survivor.check_before_deleting(None, &HashSet::new(), &checker);
+            });
+            let numbered = backups.into_iter().enumerate();
+            obsolete.extend(numbered.filter_map(|(index, backup)| doomed.contains(&index).then_some(backup)));
+        }
+        obsolete.sort_by_key(|backup| std::cmp::Reverse(backup.began_ms));
+        obsolete
     }
-
-    pub async fn delete(&self, obsolete: &[&Backup]) -> Result<()> {
-        if self.nodes.is_empty() {
-            for backup in obsolete {
-                backup_folder::delete(&backup.path)?;
-            }
-            return Ok(());
-        }
-
-        let newest = obsolete
-            .iter()
-            .find_map(|backup| successors(&self.backups, backup).next());
-        match newest {
-            Some(Backup { name: keep, .. }) => self.prune_on_nodes(keep, obsolete).await,
-            None => Ok(()),
-        }
-    }
-
-    async fn prune_on_nodes(&self, keep: &str, obsolete: &[&Backup]) -> Result<()> {
-        let request = PruneRequest {
-            keep: keep.to_owned(),
-            delete: obsolete.iter().map(|backup| backup.name.clone()).collect(),
-        };
-        for node in &self.nodes {
-            let mut node = node.clone().map_err(Error::msg)?;
-            node.response_timeout = PRUNE_TIMEOUT;
-            node.post::<()>("/cartwheel/backups/prune", &request).await?;
-        }
-        Ok(())
-    }
-}
-
-async fn backups_on(member: &NodeSurvey, client: &Client) -> Result<Vec<NodeBackup>> {
-    member.client(client)?.get("/cartwheel/backups").await
-}
-
-fn unverified(why: &Error) -> Error {
-    anyhow!("nothing was deleted, because the newest backup is not intact: {why}")
 }

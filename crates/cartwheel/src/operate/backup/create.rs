@@ -7,9 +7,9 @@ mod attempt;
 mod destination;
 mod meter;
 mod order;
+mod sharing;
 mod sources;
 
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -18,7 +18,7 @@ use bytesize::ByteSize;
 use cartwheel_cli::files::keep_new_files_private;
 use cartwheel_cli::output::{CommandResult, counted, print_error, print_line, report_failure, to_json, warn};
 use cartwheel_node::backups::RecordRequest;
-use cartwheel_store::unshared_bytes;
+use cartwheel_store::{BackupChecker, unshared_bytes};
 use indicatif::HumanBytes;
 use serde_json::json;
 use tokio::runtime::Runtime;
@@ -26,7 +26,9 @@ use tokio::runtime::Runtime;
 use self::attempt::{Attempt, Interruption};
 use self::destination::Destination;
 use self::meter::Meter;
+use self::sharing::Sharing;
 use self::sources::{Finder, Sources};
+use super::retention::Policy;
 use crate::common::access::Connected;
 use crate::common::backup_folder::{Copied, State};
 use crate::common::client::runtime;
@@ -41,16 +43,16 @@ const NOT_PRUNED: u8 = 3;
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// Folder to create, or to resume an interrupted backup in. With --keep, its parent. Only you can read it.
-    dir: PathBuf,
-    /// Create a dated folder in DIR, and delete all but N backups of this cluster there.
+    /// Folder to create, or to resume an interrupted backup in. Only you can read it.
     ///
-    /// This is a whole nightly job. It transfers and stores only what has changed since the newest backup there,
-    /// keeps the newest usable backups, and clears abandoned attempts.
-    #[arg(long, value_name = "N", value_parser = super::keep)]
-    keep: Option<NonZeroUsize>,
+    /// With one of the --keep options, this is a whole scheduled job. It creates a dated folder in DIR, reads and
+    /// stores only what has changed since the newest backup there, and then deletes the cluster's backups that no
+    /// option keeps.
+    dir: PathBuf,
+    #[command(flatten)]
+    policy: Policy,
     /// Copy everything, and share no file with earlier backups.
-    #[arg(long, requires = "keep")]
+    #[arg(long, requires = "retention")]
     full: bool,
     /// Copy at most this much per second from all members together, such as 50MB.
     #[arg(long, visible_alias = "rate", value_name = "BYTES", value_parser = rate)]
@@ -66,13 +68,13 @@ fn rate(text: &str) -> Result<u64, &'static str> {
 
 pub fn run(Connected { own, json, access }: &Connected<Args>) -> CommandResult {
     keep_new_files_private();
-    let destination = Destination::new(&own.dir, own.keep)?;
+    let destination = Destination::new(&own.dir, own.policy, own.full)?;
     let client = access.client_with_failover()?;
     let runtime = runtime()?;
 
     let job = Job {
         destination,
-        is_full: own.full,
+        checker: BackupChecker::default(),
         finder: Finder::new(&runtime, &client),
         meter: Meter::new(own.rate_limit),
     };
@@ -85,7 +87,7 @@ pub fn run(Connected { own, json, access }: &Connected<Args>) -> CommandResult {
 
 struct Job<'a> {
     destination: Destination,
-    is_full: bool,
+    checker: BackupChecker,
     finder: Finder<'a>,
     meter: Meter,
 }
@@ -94,18 +96,20 @@ impl Job<'_> {
     fn run(mut self, json: bool) -> Result<ExitCode> {
         let copied = self.copy();
         self.meter.clear();
-        let (attempt, sources) = copied?;
-        let manifest = &attempt.manifest;
+        let (mut attempt, sources) = copied?;
 
         // Before pruning makes this backup the only owner of more files.
         let added = unshared_bytes(&attempt.dir);
         let transferred = self.meter.transferred();
 
-        let is_usable = manifest.state() == State::Usable;
         let mut pruned = Ok(());
+        if attempt.manifest.state() == State::Usable {
+            pruned = self.destination.rotate(&mut attempt, &self.checker, &self.meter);
+        }
+        let manifest = &attempt.manifest;
+        let is_usable = manifest.state() == State::Usable;
         if is_usable {
             record_on_nodes(self.finder.runtime, &sources, manifest.began_ms);
-            pruned = self.destination.rotate(&attempt, &self.meter);
         }
 
         if json {
@@ -116,18 +120,17 @@ impl Job<'_> {
                 "backup": manifest,
                 "transferred_bytes": transferred,
                 "added_bytes": added,
+                "unverified_bytes": attempt.unread_bytes.values().sum::<u64>(),
                 "errors": sources.errors,
                 "deleted": self.destination.deleted,
             })));
         } else {
             print_members(&attempt, &sources);
-            if !attempt.compared_with.is_empty() {
-                let earlier = Vec::from_iter(attempt.compared_with.iter().map(|path| path.to_string_lossy()));
+            let earlier = attempt.sharing.backups();
+            if !earlier.is_empty() {
+                let [transferred, added] = [transferred, added].map(HumanBytes);
                 print_line(&format!(
-                    "transferred {} and added {} since {}",
-                    HumanBytes(transferred),
-                    HumanBytes(added),
-                    earlier.join(" and ")
+                    "transferred {transferred} and added {added} since {earlier}"
                 ));
             }
             if is_usable {
@@ -171,17 +174,17 @@ impl Job<'_> {
         let mut sources = self.finder.wait(&self.meter)?;
         for _ in 0..INTERRUPTIONS_MAX {
             let mut attempt = self.destination.open(&sources, &self.meter)?;
-            if !self.is_full {
-                attempt.earlier = self.destination.earlier_than(&attempt)?;
-            }
+            attempt.sharing = Sharing::find(&self.destination.earlier_than(&attempt)?, &sources, &self.meter);
             if !sources.errors.is_empty() {
                 self.meter
                     .say(&format!("continuing without {}", sources.absent()));
             }
 
-            match attempt.copy(&mut sources, &mut self.finder, &self.meter) {
+            match attempt.copy(&mut sources, &mut self.finder, &self.checker, &self.meter) {
                 Ok(()) => {
-                    attempt.finish(&self.meter).map_err(|why| unfinished(&why))?;
+                    attempt
+                        .finish(&self.checker, &self.meter)
+                        .map_err(|why| unfinished(&why))?;
                     return Ok((attempt, sources));
                 }
                 Err(Interruption::MemberFailed { name, why }) => {
@@ -203,11 +206,20 @@ fn unfinished(why: &Error) -> Error {
     anyhow!("{why}; the backup is incomplete, so fix that, and run the same command again")
 }
 
-fn print_members(Attempt { manifest, .. }: &Attempt, sources: &Sources) {
-    for (name, member) in &manifest.members {
-        if let Some(Copied { records, bytes }) = member.copied {
+fn print_members(attempt: &Attempt, sources: &Sources) {
+    for (name, member) in &attempt.manifest.members {
+        if let Some(damage) = &member.damage {
+            print_line(&format!("{name}: {damage}"));
+        } else if let Some(Copied { records, bytes }) = member.copied {
             let records = counted(records as usize, "record");
-            print_line(&format!("{name}: {records}, {}, verified", HumanBytes(bytes)));
+            let part = match attempt.unread_bytes.get(name) {
+                Some(unread @ 1..) => format!("of which {} ", HumanBytes(bytes.saturating_sub(*unread))),
+                _ => String::new(),
+            };
+            print_line(&format!(
+                "{name}: {records}, {}, {part}verified",
+                HumanBytes(bytes)
+            ));
         } else {
             let why = sources
                 .errors

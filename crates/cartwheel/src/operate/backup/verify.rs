@@ -1,9 +1,10 @@
 //! `cartwheel backup verify` checks a backup without restoring it.
 
 use std::path::Path;
+use std::process::ExitCode;
 
-use anyhow::{Result, anyhow, bail};
-use cartwheel_cli::output::{CommandResult, counted, print_success, report_failure, spinner};
+use anyhow::{Result, bail};
+use cartwheel_cli::output::{CommandResult, counted, print_line, report_failure, spinner};
 use cartwheel_store::{Store, VerifiedBackup};
 
 use crate::common::backup_folder::{Manifest, member_folder, node_backups};
@@ -14,45 +15,58 @@ pub fn run(backup: &Path) -> CommandResult {
         bail!("{path} is not a directory; specify one created by `cartwheel backup create`");
     }
 
-    match verify_all(backup) {
-        Ok(lines) => print_success(&lines.join("\n")),
-        Err(why) => Ok(report_failure(&why)),
-    }
+    Ok(verify_all(backup).map_or_else(|why| report_failure(&why), |()| ExitCode::SUCCESS))
 }
 
-/// Verifies the backup of each node in `dir`, and returns a line about each.
-pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
-    let manifest = Manifest::read(dir)?;
-    let bar = spinner("{human_pos} records checked in {msg}");
-    let mut lines = Vec::new();
-    for backup in node_backups(dir)? {
-        let path = backup.display();
-        bar.set_message(path.to_string());
-        let verified = Store::verify(&backup, |records| bar.set_position(records)).map_err(|why| {
-            anyhow!("{path} cannot be restored: {why}; use another copy of it, or another backup")
-        })?;
-
-        if let Some(manifest) = &manifest {
-            let node = &verified.owner.node;
-            let copied = manifest.members.get(node).and_then(|member| member.copied);
-            let expected_records = copied.map(|copied| copied.records);
-            if member_folder(dir, node) != backup || verified.records != expected_records {
-                bail!("{path} does not belong to this backup; use another copy of it, or another backup");
+/// Verifies the backup of each node in `dir`, and prints a line about each.
+fn verify_all(dir: &Path) -> Result<()> {
+    let folders = node_backups(dir)?;
+    let Some(mut manifest) = Manifest::read(dir)? else {
+        for folder in folders {
+            match verify(&folder) {
+                Ok(verified) => print_line(&format!("{} {}", folder.display(), describe(&verified))),
+                Err(why) => bail!("{why}; use another copy of it, or another backup"),
             }
         }
-        lines.push(format!("{path} {}", describe(&verified)));
-    }
+        return Ok(());
+    };
 
-    if let Some(manifest) = manifest {
-        let kind = manifest.complete_or_usable();
-        lines.push(format!("{} is {kind}, and {}.", dir.display(), manifest.period()));
-        if let Some(caveat) = manifest.caveat() {
-            lines.push(format!(
-                "It {caveat}. It has all other writes that were acknowledged before it began."
-            ));
+    for (name, member) in manifest
+        .members
+        .iter_mut()
+        .filter(|(_, member)| member.copied.is_some())
+    {
+        let folder = member_folder(dir, name);
+        let result = verify(&folder);
+        member.on_checked(name, &folder, result.as_ref().map_err(String::clone));
+        if let (Ok(verified), None) = (&result, &member.damage) {
+            print_line(&format!("{} {}", folder.display(), describe(verified)));
         }
     }
-    Ok(lines)
+    manifest.check_usable(dir)?;
+
+    let kind = manifest.complete_or_usable();
+    print_line(&format!(
+        "{} is {kind}, and {}.",
+        dir.display(),
+        manifest.period()
+    ));
+    if let Some(caveat) = manifest.caveat() {
+        print_line(&format!(
+            "It {caveat}. It has all other writes that were acknowledged before it began."
+        ));
+    }
+    if !manifest.damaged().is_empty() {
+        bail!("{}; check the disk, and make a new backup", manifest.damage());
+    }
+    Ok(())
+}
+
+fn verify(folder: &Path) -> Result<VerifiedBackup, String> {
+    let bar = spinner("{human_pos} records checked in {msg}");
+    bar.set_message(folder.display().to_string());
+    Store::verify(folder, |records| bar.set_position(records))
+        .map_err(|why| format!("{} cannot be restored: {why}", folder.display()))
 }
 
 fn describe(backup: &VerifiedBackup) -> String {

@@ -8,16 +8,27 @@ use super::balancers::{self, Balancer, Program};
 use super::change_ca::Step;
 use super::host::Host;
 use super::nodes::{self, Node};
+use super::original::Original;
 
-pub fn after_create(dir: &Path, cluster: &str, nodes: &[Node], balancers: &[Balancer]) -> String {
+pub fn after_create(
+    dir: &Path,
+    cluster: &str,
+    nodes: &[Node],
+    balancers: &[Balancer],
+    original: Option<&Original>,
+) -> String {
     let path = shell_path(dir);
+    let install = match original {
+        Some(original) => restore_nodes(dir, cluster, nodes, original),
+        None => format!("Install and start the nodes:\n{}", install_nodes(dir, nodes)),
+    };
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     format!(
         "Wrote {path}: the cluster {cluster}, with the nodes {names}.\n\
          Keep the folder private, and keep a copy: it has the key that signs all certificates.\n\
          \n\
-         Install and start the nodes:\n{install}\n\
-         Turn on nightly backups and monitoring on this machine:\n\
+         {install}\n\
+         Turn on backups and monitoring on this machine:\n\
          {jobs}\
          \x20 systemctl enable --now cartwheel-backup.timer\n\
          \x20 systemctl restart prometheus\n\
@@ -28,7 +39,6 @@ pub fn after_create(dir: &Path, cluster: &str, nodes: &[Node], balancers: &[Bala
          {balancers}\n\
          docs/operate/three-machines.md explains these steps.",
         names = names.join(", "),
-        install = install_nodes(dir, nodes),
         jobs = copy_jobs(dir),
         login = login(dir),
         balancers = install_balancers(dir, balancers),
@@ -229,16 +239,46 @@ fn moved_to(previous: Option<&Path>) -> String {
     }
 }
 
+const START: &str = "ssh root@$host systemctl enable --now cartwheel";
+
 fn install_nodes(dir: &Path, nodes: &[Node]) -> String {
+    let mut commands = install_commands(dir, nodes);
+    commands.push(START.to_owned());
+    for_each_host(nodes, &commands)
+}
+
+fn install_commands(dir: &Path, nodes: &[Node]) -> Vec<String> {
     let remote = remote(nodes);
     let from = shell_path(&dir.join(nodes::FOLDER));
-    let commands = [
+    vec![
         format!("scp cartwheel_*.deb {remote}:/tmp/cartwheel.deb"),
         "ssh root@$host apt-get install -y /tmp/cartwheel.deb".to_owned(),
         format!("rsync -a --chown=cartwheel: {from}/$host/ {remote}:/etc/cartwheel"),
-        "ssh root@$host systemctl enable --now cartwheel".to_owned(),
-    ];
-    for_each_host(nodes, &commands)
+    ]
+}
+
+fn restore_nodes(dir: &Path, cluster: &str, nodes: &[Node], original: &Original) -> String {
+    const COPY: &str = "/var/lib/cartwheel/to-restore";
+
+    let mut restore =
+        format!("runuser -u cartwheel -- cartwheel restore {COPY} --config /etc/cartwheel/node.toml");
+    if cluster != original.manifest.cluster {
+        // The remote shell reads the name a second time.
+        restore += &format!(" --as {}", shell_path(shell_path(cluster.as_ref()).as_ref()));
+    }
+    let backup = shell_path(&original.backup.join(""));
+    let mut commands = install_commands(dir, nodes);
+    commands.extend([
+        "ssh root@$host install -d -o cartwheel -g cartwheel -m 700 /var/lib/cartwheel".to_owned(),
+        format!("rsync -a --chown=cartwheel: {backup} {}:{COPY}", remote(nodes)),
+        format!("ssh root@$host {restore}"),
+        format!("ssh root@$host rm -r {COPY}"),
+    ]);
+    format!(
+        "Install the nodes, and restore their data:\n{}\nStart them only if every one was restored:\n{}",
+        for_each_host(nodes, &commands),
+        for_each_host(nodes, &[START.to_owned()])
+    )
 }
 
 /// Returns the word for `$host` in `scp` and `rsync`, which need brackets around an IPv6 address.

@@ -6,6 +6,7 @@ use anyhow::Result;
 use cartwheel_cli::output::shell_path;
 
 use super::nodes::Node;
+use super::original::Original;
 
 pub const SECURITY: &str = include_str!("files/security.toml");
 pub const BACKUP: &str = include_str!("files/backup.env");
@@ -21,6 +22,20 @@ pub fn node(cluster: &str, partitions: u32, n: usize) -> String {
         partitions = partitions,
         n = n
     )
+}
+
+/// Like [`node`], with the settings that decide what the data of a backup means.
+pub fn node_of(cluster: &str, original: &Original) -> String {
+    let template = node(
+        cluster,
+        original.cluster.ring.partitions(),
+        original.cluster.n.into(),
+    );
+    if original.manifest.riak_defaults {
+        template.replacen("\ndata = ", "riak_defaults = true\n\ndata = ", 1)
+    } else {
+        template
+    }
 }
 
 /// Returns the files that list all `nodes`, each with its path.

@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 
 use super::{Input, trimmed};
 
-const START_BYTES_MAX: usize = 64 << 10;
+pub(super) const START_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum InputFormat {

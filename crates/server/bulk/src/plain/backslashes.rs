@@ -18,6 +18,22 @@ pub fn could_all_be_escapes(text: impl BufRead, separator: u8) -> bool {
     true
 }
 
+/// Returns whether a row ends with a line feed alone. A CR before another one is then text, which MySQL does not escape.
+pub fn has_bare_line_feed(text: impl BufRead, quote: Option<u8>) -> bool {
+    let mut bytes = text.bytes().map_while(Result::ok);
+    let mut previous = 0;
+    let mut is_quoted = false;
+    while let Some(mut byte) = bytes.next() {
+        match byte {
+            b'\\' => byte = bytes.next().unwrap_or(0),
+            b'\n' if !is_quoted && previous != b'\r' => return true,
+            _ => is_quoted ^= Some(byte) == quote,
+        }
+        previous = byte;
+    }
+    false
+}
+
 pub fn unescape(cell: &str, format: InputFormat) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(cell.len());
     let mut rest = cell.as_bytes();

@@ -159,6 +159,24 @@ impl Options {
         if columns.is_empty() { vec!["key"] } else { columns }
     }
 
+    /// Returns whether the key or the value may come from `column`, or from a field in it.
+    pub(super) fn needs(&self, column: &str) -> bool {
+        let Some(value) = &self.value_column else {
+            return true;
+        };
+        let mut paths = [
+            self.key_columns(|_| true),
+            self.key_columns(|_| false),
+            vec![value],
+        ]
+        .into_iter()
+        .flatten();
+        paths.any(|path| {
+            path.to_lowercase().starts_with(&column.to_lowercase())
+                && matches!(path.as_bytes().get(column.len()), None | Some(b'.'))
+        })
+    }
+
     pub(super) fn key_separator(&self) -> &str {
         self.key_separator.as_deref().unwrap_or(":")
     }
@@ -188,6 +206,7 @@ impl Options {
             quote,
             escape: self.escape.filter(|escape| Some(*escape) != quote),
             has_backslash_escapes: is_text,
+            keeps_returns: false,
             spaces: self.spaces.map(|spaces| match spaces {
                 Spaces::Keep => csv_file::Spaces::Keep,
                 Spaces::Trim => csv_file::Spaces::Trim,
@@ -204,8 +223,12 @@ impl Options {
             "--escape applies to quoted cells, but quotes are text here"
         );
         ensure!(
-            !is_text || quote.is_none(),
+            self.format != Some(InputFormat::Text) || quote.is_none(),
             "this format has no quotes; for quoted cells, give --format csv"
+        );
+        ensure!(
+            !is_text || self.escape.is_none(),
+            "this format has its own escapes; omit --escape"
         );
         Ok(dialect)
     }

@@ -10,7 +10,7 @@ use cartwheel_tables::csv_file::{self, Dialect};
 
 use super::table::open_csv;
 use super::{Options, backslashes};
-use crate::input::Input;
+use crate::input::{Input, InputFormat};
 
 /// What remains undecided. The import stops at the first row on which such readings differ.
 #[derive(Clone, Copy, Default)]
@@ -23,8 +23,10 @@ pub struct Doubts {
 
 /// Changes `dialect` if the file rules it out.
 pub fn decide(input: &mut Input, options: &Options, dialect: &mut Dialect) -> Result<Doubts> {
-    if options.format.is_some() {
-        return Ok(Doubts::default());
+    match options.format {
+        Some(InputFormat::Mysql) => return decide_for_mysql(input, options, dialect),
+        Some(_) => return Ok(Doubts::default()),
+        None => {}
     }
     let only_nulls = Doubts {
         nulls: options.null.is_none(),
@@ -65,6 +67,22 @@ pub fn decide(input: &mut Input, options: &Options, dialect: &mut Dialect) -> Re
         quotes: quotes || (dialect.quote.is_some() && !preview.is_whole),
         escapes: backslashes::could_all_be_escapes(BufReader::new(input.preview()?.text), separator),
         ..only_nulls
+    })
+}
+
+fn decide_for_mysql(input: &mut Input, options: &Options, dialect: &mut Dialect) -> Result<Doubts> {
+    dialect.keeps_returns =
+        backslashes::has_bare_line_feed(BufReader::new(input.preview()?.text), dialect.quote);
+
+    // MySQL encloses all text or none, and by default writes tabs without quotes.
+    let may_be_enclosed = open_csv(input.preview()?.text, dialect, options).is_ok_and(|mut csv| {
+        let separator = csv.separator();
+        separator != b'\t'
+            || (csv.advance_to_any_width() == Ok(true) && has_quoted_cell(csv.text(), separator))
+    });
+    Ok(Doubts {
+        quotes: options.quote.is_none() && may_be_enclosed,
+        ..Doubts::default()
     })
 }
 

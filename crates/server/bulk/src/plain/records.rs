@@ -1,9 +1,9 @@
 //! The records of a plain file in any format.
 
-use anyhow::{Error, Result};
-use cartwheel_parquet::JsonRows;
+use anyhow::Result;
 
 use super::json_stream::JsonStream;
+use super::parquet::ParquetRows;
 use super::record::Record;
 use super::table::Table;
 use super::{Options, ROW_BYTES_MAX};
@@ -13,10 +13,7 @@ pub enum Records {
     Table(Box<Table>),
     JsonLines,
     Json(JsonStream),
-    Parquet {
-        rows: Box<JsonRows>,
-        binary_columns: Vec<String>,
-    },
+    Parquet(Box<ParquetRows>),
 }
 
 impl Records {
@@ -33,12 +30,7 @@ impl Records {
             }
             InputFormat::Parquet => {
                 input.unit = "row";
-                let rows = JsonRows::new(input.seekable()?, ROW_BYTES_MAX)
-                    .map_err(|why| input.error_in_file(why))?;
-                Self::Parquet {
-                    binary_columns: rows.binary_columns(),
-                    rows: Box::new(rows),
-                }
+                Self::Parquet(Box::new(ParquetRows::open(input, options)?))
             }
         })
     }
@@ -55,13 +47,14 @@ impl Records {
                 input.bytes_read = stream.bytes_read;
                 stream.next()?
             }
-            Self::Parquet { rows, binary_columns } => {
-                binary = binary_columns;
+            Self::Parquet(rows) => {
                 input.line += 1;
                 let share = u128::from(input.size.unwrap_or(0)) * u128::from(input.line)
-                    / u128::from(rows.rows() + 1);
+                    / (u128::from(rows.rows) + 1);
                 input.bytes_read = share as u64;
-                rows.next_row().map_err(Error::msg)?
+                let json = rows.next_row()?;
+                binary = &rows.binary_columns;
+                json
             }
         };
 

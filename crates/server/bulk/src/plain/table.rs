@@ -10,7 +10,7 @@ use super::options::{Options, RepeatedHeader};
 use super::readings::{self, Doubts, has_quoted_cell};
 use super::record::{Cell, Kind, NOT_UTF8, Record};
 use super::{ROW_BYTES_MAX, backslashes};
-use crate::input::Input;
+use crate::input::{Input, InputFormat};
 
 /// Only a file that comes from an export has these columns.
 const EXPORT_COLUMNS: [&str; 3] = ["bucket_type", "siblings", "base64"];
@@ -88,8 +88,13 @@ impl Table {
             if !has_row.map_err(|why| self.with_quoting_advice(&why))? {
                 return Ok(None);
             }
-            if self.dialect.has_backslash_escapes && self.csv.text() == br"\." {
-                continue;
+            if self.is_end_marker() {
+                let has_more = self.csv.advance_to_any_width() != Ok(false);
+                ensure!(
+                    !has_more,
+                    r"`\.` ends the table, but more text follows; import each table from a file of its own"
+                );
+                return Ok(None);
             }
 
             self.rows += 1;
@@ -101,6 +106,11 @@ impl Table {
                 return Ok(Some(self.record()));
             }
         }
+    }
+
+    /// Returns whether the row is what ends PostgreSQL's data, and cannot be a row of this table.
+    fn is_end_marker(&self) -> bool {
+        self.csv.text() == br"\." && (self.names.len() > 1 || self.options.format == Some(InputFormat::Text))
     }
 
     /// Returns the current row as the file has it.
@@ -154,6 +164,13 @@ impl Table {
             bail!(
                 "a backslash can be read in two ways; give --format text if it is PostgreSQL's escape, --format mysql \
                  if it is MySQL's, or {literal} if it is text{delimiter}"
+            );
+        }
+        if csv.oddities.mysql_escape && self.options.format.is_none() {
+            bail!(
+                "an escape can be read in two ways; give --format mysql --delimiter '{}' --quote '\"' instead of \
+                 --escape if the file is from MySQL, or add --format csv if the escape is text",
+                char::from(csv.separator())
             );
         }
         if self.doubts.quotes && has_quoted_cell(text, csv.separator()) {

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::time::UNIX_EPOCH;
 
-use cartwheel_store::StoredBackup;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -31,7 +29,7 @@ pub struct PageRequest {
     pub tokens: RangeInclusive<u64>,
     /// The last disk key of the previous page. Empty for the first.
     pub after: UserBytes,
-    /// Asks for the differences from an earlier backup, instead of all records.
+    /// Asks for hashes of the Merkle tree, or for the records of some of its leaves, instead of all records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub question: Option<UserBytes>,
 }
@@ -44,35 +42,13 @@ pub struct RecordRequest {
     pub age_seconds: u64,
 }
 
-/// An entry in the response to `GET backups`.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct NodeBackup {
-    pub name: String,
-    /// Milliseconds since the Unix epoch.
-    pub began_ms: u64,
-    pub bytes: u64,
-    pub finished: bool,
-}
-
-impl From<StoredBackup> for NodeBackup {
-    fn from(backup: StoredBackup) -> Self {
-        let began = backup.began.duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self {
-            name: backup.name,
-            began_ms: began.as_millis() as u64,
-            bytes: backup.bytes,
-            finished: backup.is_finished,
-        }
-    }
-}
-
-/// `POST backups/prune`.
+/// `POST backups/erased`, which makes the next backup drop the replaced records of these partitions.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct PruneRequest {
-    /// A backup that stays. Unless it is intact, nothing is deleted.
-    pub keep: String,
-    pub delete: Vec<String>,
+pub struct ErasedRequest {
+    pub partitions: Vec<u32>,
+    /// Milliseconds since the Unix epoch. All members get the same time, so that any of them can tell it.
+    pub time_ms: u64,
 }
 
 /// The response to `GET cluster/backups`: when the last backup of each member's data began, as in

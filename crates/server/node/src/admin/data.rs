@@ -138,6 +138,9 @@ pub struct Page<T> {
     /// Whether the names were listed without a majority of some partition's homes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
+    /// Whether the cluster has lost data, and no operator has accepted that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub data_lost: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -62,8 +62,6 @@ pub enum AdminErrorKind {
     NothingToDo,
     /// The plan or the loss is not the one that the operator saw.
     Changed,
-    /// A backup has this name already.
-    Exists,
     /// The change would wait for an unreachable node.
     Stopped,
     /// There is no ring change that can be cancelled.

@@ -11,8 +11,7 @@
 //! | `POST cluster/commit` | commits the staged changes ([`CommitRequest`](crate::CommitRequest)), and responds when the commit is on disk: [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST cluster/raise-n`, `POST cluster/cancel` | stages a higher N ([`RaiseRequest`]), or cancels the current change ([`CancelRequest`](crate::CancelRequest)) |
 //! | `POST cluster/accept-loss` | accepts that partitions have lost data: [`AcceptedLoss`] |
-//! | `POST backup` | copies this node's data to its `backups` directory ([`BackupRequest`](crate::BackupRequest)): [`BackupReport`](crate::BackupReport) |
-//! | `GET backups`, `POST backups/prune`, `POST backups/record`, `GET cluster/backups` | see [`backups`](crate::backups) |
+//! | `POST backups/record`, `POST backups/erased`, `GET cluster/backups` | see [`backups`](crate::backups) |
 //! | `POST scrub`, `POST compact` | starts verifying all of this node's files, or reclaiming the space of deleted values: [`RoundReport`] |
 //! | `POST discard-recordings`, `GET copies` | deletes this node's flight recordings; lists its backups and the directories that it has set aside |
 //! | `GET unlisted-tables` | the table files that are being written, or that are replaced but still being read |
@@ -65,9 +64,7 @@ pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("POST", "cluster/raise-n"),
     ("POST", "cluster/cancel"),
     ("POST", "cluster/accept-loss"),
-    ("POST", "backup"),
-    ("GET", "backups"),
-    ("POST", "backups/prune"),
+    ("POST", "backups/erased"),
     ("POST", "backups/record"),
     ("GET", "cluster/backups"),
     ("POST", "scrub"),
@@ -138,12 +135,7 @@ impl ClientApi {
             }
             ("POST", "cluster/accept-loss") => self.accept_loss(parse(bodies, head, body).await?).await,
 
-            ("POST", "backup") => {
-                let request = parse(bodies, head, body).await?;
-                self.back_up(request, head.uri.query()).await
-            }
-            ("GET", "backups") => self.list_backups().await,
-            ("POST", "backups/prune") => self.prune_backups(parse(bodies, head, body).await?).await,
+            ("POST", "backups/erased") => self.record_erasure(parse(bodies, head, body).await?).await,
             ("POST", "backups/record") => self.record_backup(parse(bodies, head, body).await?).await,
             ("GET", "cluster/backups") => json(&self.last_backups().await?),
 
@@ -208,7 +200,7 @@ impl ClientApi {
 
     /// Acquires the permit for a full scan of the store. The scanning thread must hold it, because the scan
     /// continues even if the client disconnects.
-    pub(super) fn inspect(&self) -> Result<OwnedSemaphorePermit, AdminError> {
+    fn inspect(&self) -> Result<OwnedSemaphorePermit, AdminError> {
         let busy = "the store is already being scanned; try again later";
         Arc::clone(&self.inspecting)
             .try_acquire_owned()
@@ -308,7 +300,6 @@ pub(super) fn status_of(refused: &AdminError) -> StatusCode {
         | Kind::TooFewMembers
         | Kind::NothingToDo
         | Kind::Changed
-        | Kind::Exists
         | Kind::Stopped
         | Kind::NotCancellable
         | Kind::Alive

@@ -33,11 +33,11 @@ use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
 use crate::clients::memory::COPIES;
 use crate::security::{Access, Action, Principal, Reauthorization, Scope};
-use crate::server::ClientCall;
+use crate::server::{ClientCall, NodeRequest};
 
 /// Large enough for the longest names, even if JSON escapes every byte.
 const PAGE_REQUEST_BYTES_MAX: usize = 512 << 10;
-/// A question about changed records has a second key, and their hashes.
+/// A request for records can also have a question about a Merkle tree.
 const BACKUP_REQUEST_BYTES_MAX: usize = 2 * PAGE_REQUEST_BYTES_MAX;
 /// A page is full once its values reach this size.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -51,6 +51,24 @@ const FIRST_NAMES: usize = 16;
 const PAGE_TIME: Duration = Duration::from_secs(2);
 /// A page of values is full once it has read this many keys.
 const PAGE_KEYS_MAX: usize = 4_096;
+
+/// The content of a [`Page`].
+struct Listed<T> {
+    found: T,
+    next: Option<UserBytes>,
+    partial: bool,
+}
+
+impl<T: serde::Serialize> Listed<T> {
+    fn respond(self, data_lost: bool) -> Result<Response, AdminError> {
+        json(&Page {
+            found: self.found,
+            next: self.next,
+            partial: self.partial,
+            data_lost,
+        })
+    }
+}
 
 impl ClientConnection {
     /// `path` is the path after `/cartwheel/data/`.
@@ -180,25 +198,20 @@ impl ClientConnection {
         let reauthorization =
             || Reauthorization::new(&self.api.gate, &self.origin, principal, access.clone());
 
-        let bucket = match bucket_of(&request) {
-            Some(bucket) if action != Action::ListKeys => bucket,
-            _ => {
-                return Ok(json(
-                    &self
-                        .list_names(&request, pr, KEYS_PER_REQUEST_MAX, reauthorization())
-                        .await?,
-                )?);
-            }
+        let data_lost = self.api.send_request(NodeRequest::HasLostData).await?;
+        let Some(bucket) = bucket_of(&request).filter(|_| action != Action::ListKeys) else {
+            let names = self.list_names(&request, pr, KEYS_PER_REQUEST_MAX, reauthorization());
+            return Ok(names.await?.respond(data_lost)?);
         };
 
-        let Page { found, next, partial } = self.read_page(&bucket, request, pr, reauthorization).await?;
+        let Listed { found, next, partial } = self.read_page(&bucket, request, pr, reauthorization).await?;
         if path == "export" {
             let lines = found
                 .into_iter()
                 .map(|(key, answer)| KeyLine::encode(&key, answer.siblings));
             let lines: Result<Vec<KeyLine>, _> = lines.collect();
             let found = lines.map_err(|error| AdminError::invalid(error.to_string()))?;
-            return Ok(json(&Page { found, next, partial })?);
+            return Ok(Listed { found, next, partial }.respond(data_lost)?);
         }
 
         if action == Action::DeleteKeys && !found.is_empty() {
@@ -211,11 +224,12 @@ impl ClientConnection {
         for (_, answer) in found {
             size += size_of_key(answer);
         }
-        Ok(json(&Page {
+        Ok(Listed {
             found: size,
             next,
             partial,
-        })?)
+        }
+        .respond(data_lost)?)
     }
 
     /// Lists a page of a bucket's keys, or of a type's buckets.
@@ -225,7 +239,7 @@ impl ClientConnection {
         pr: Option<Quorum>,
         limit: usize,
         reauthorization: Reauthorization,
-    ) -> Result<Page<Vec<UserBytes>>, RequestFailure> {
+    ) -> Result<Listed<Vec<UserBytes>>, RequestFailure> {
         check_name_lengths(request)?;
 
         let prefix = request.prefix.clone().map_or_else(Vec::new, |prefix| prefix.0);
@@ -265,7 +279,7 @@ impl ClientConnection {
         };
         found.retain(|name| name.0.starts_with(&prefix));
         let partial = parts.is_partial;
-        Ok(Page { found, next, partial })
+        Ok(Listed { found, next, partial })
     }
 
     /// Lists and reads keys until the page is full, skipping keys that have since been deleted. It lists only
@@ -276,7 +290,7 @@ impl ClientConnection {
         mut request: PageRequest,
         pr: Option<Quorum>,
         reauthorization: impl Fn() -> Reauthorization,
-    ) -> Result<Page<Vec<(Key, Answer)>>, RequestFailure> {
+    ) -> Result<Listed<Vec<(Key, Answer)>>, RequestFailure> {
         self.reserve_page().await?;
         let began = tokio::time::Instant::now();
         let mut found = Vec::new();
@@ -323,7 +337,7 @@ impl ClientConnection {
                 || began.elapsed() >= PAGE_TIME;
             if is_full || (listed.is_empty() && !has_more_names) {
                 let next = if listed.is_empty() { request.after } else { last };
-                return Ok(Page { found, next, partial });
+                return Ok(Listed { found, next, partial });
             }
         }
     }

@@ -89,8 +89,6 @@ fn check_directories(file: &ConfigFile) -> Result<Vec<String>, StartError> {
             return Err(StartError::Store(error));
         }
         warnings.push(format!("on this machine, data: {error}"));
-    } else if let Err(error) = check_creatable_at_start(&file.backups) {
-        warnings.push(format!("backups: {error}; `cartwheel cluster backup` would fail"));
     }
     Ok(warnings)
 }

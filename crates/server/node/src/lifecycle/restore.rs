@@ -24,12 +24,8 @@ pub enum RestoreTarget<'a> {
 /// Why data could not be restored or read back.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    #[error(
-        "{} is not a backup: it does not exist; this node writes its backups to {}",
-        backup.display(),
-        backups.display()
-    )]
-    Missing { backup: PathBuf, backups: PathBuf },
+    #[error("{} is not a backup: it does not exist", backup.display())]
+    Missing { backup: PathBuf },
     #[error("{} is not a backup: it has no identity", backup.display())]
     NoIdentity { backup: PathBuf },
     #[error("{}: {mismatch}", backup.display())]
@@ -81,7 +77,6 @@ pub fn restore(
     if !backup.exists() {
         return Err(RestoreError::Missing {
             backup: backup.to_owned(),
-            backups: settings.file.backups.clone(),
         });
     }
     let owner = Store::owner(backup)?.ok_or_else(|| RestoreError::NoIdentity {
@@ -108,8 +103,12 @@ pub fn restore(
             RestoreTarget::Another(name) => cluster.rename(name),
             // The addresses in the backup may be stale, so rely on the configuration instead.
             RestoreTarget::Itself => {
-                for member in file.members.iter().filter(|member| member.id() != own) {
-                    cluster.forget_address(member.id());
+                for (node, member) in before.members.iter() {
+                    let name = base_name(&member.contact.value.name);
+                    let mut listed = file.members.iter();
+                    if *node != own && listed.any(|listed| listed.id() == *node || listed.name == name) {
+                        cluster.forget_address(*node);
+                    }
                 }
             }
         }

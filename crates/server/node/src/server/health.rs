@@ -53,6 +53,10 @@ impl Server {
         }
     }
 
+    pub(super) fn has_lost_data(&self) -> bool {
+        !self.node.status().cluster().lost_partitions().is_empty()
+    }
+
     fn log_hints(&mut self) {
         let hints = self.node.status().hints();
         let pending = hints.into_iter().map(|(home, total)| (home, total.keys));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::storage::StorageError;
-use cartwheel_store::{BackupScope, Inspector, Store};
+use cartwheel_store::{Inspector, Store};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -125,8 +125,8 @@ impl ClientApi {
         let damaged_files = self.damaged_files.load(Ordering::Relaxed);
         let read = move |inspector: &Inspector| {
             Some(DiskReport {
-                backed_up_at: inspector.last_backup(BackupScope::Node).unwrap_or(0),
-                cluster_backed_up_at: inspector.last_backup(BackupScope::Cluster).unwrap_or(0),
+                backed_up_at: inspector.last_backup().unwrap_or(0),
+                cluster_backed_up_at: inspector.last_backup().unwrap_or(0),
                 ..DiskReport::of(inspector.health()?, inspector.key_counts(), damaged_files)
             })
         };

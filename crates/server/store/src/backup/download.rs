@@ -6,8 +6,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use cartwheel_core::id::StoreId;
 use cartwheel_core::membership::Cluster;
 
+use super::check::BackupChecker;
 use super::range::{Fetch, RangeCopy};
 use super::{FILES, PARTIAL, pages};
 use crate::backup::verify::VerifiedBackup;
@@ -16,22 +18,72 @@ use crate::directory::boot::BootFile;
 use crate::directory::cluster_file;
 use crate::directory::identity::Identity;
 use crate::error::{EngineError, OpenError};
-use crate::layers::{COMMITS, LayerName, Layers, Page, Stack};
-use crate::lifecycle::open::Store;
+use crate::layers::{Layers, Page, Stack};
 use crate::system::file_system::{parent_of, remove_directory, rename, replace, with_suffix};
 use crate::system::permissions::create_private_directory;
 
-/// A range with this many layers, or up to three times as many, gets a new base. The number depends on the range, so
-/// that few get one in the same night.
-const LAYERS_MAX: usize = 32;
+/// A member's part of an earlier backup, whose layers a new one can share.
+pub struct EarlierBackup {
+    layers: Layers,
+    pub cluster: Cluster,
+    store: StoreId,
+}
+
+impl EarlierBackup {
+    /// Returns `None` if there is no such part, or if it is from a release that did not record its leaves.
+    pub fn open(path: &Path) -> Result<Option<Self>, DownloadError> {
+        if !Layers::exist(path) {
+            return Ok(None);
+        }
+        let layers = Layers::open(path)?;
+        let state = cluster_file::read(path)?.zip(BootFile::read(path)?);
+        Ok(state.filter(|_| layers.has_leaves).map(|(cluster, boot)| Self {
+            layers,
+            cluster,
+            store: boot.store,
+        }))
+    }
+
+    /// Returns whether this was copied from the store that has sent `header`.
+    pub fn is_from_store_of(&self, header: &Bytes) -> bool {
+        let source = Page::decode(header).and_then(|page| page.source());
+        source.is_some_and(|source| source.starts_with(&format!("{:016x}-", self.store.0)))
+    }
+
+    pub fn records_in(&self, tokens: &Tokens) -> u64 {
+        self.stack(tokens).map_or(0, |stack| stack.summary.records)
+    }
+
+    pub fn file_bytes(&self) -> u64 {
+        let layers = self.layers.stacks.iter().flat_map(|stack| &stack.layers);
+        layers.map(|layer| layer.file_bytes).sum()
+    }
+
+    fn stack(&self, tokens: &Tokens) -> Option<&Stack> {
+        let stacks = &self.layers.stacks;
+        let position = stacks.partition_point(|stack| stack.tokens.start() < tokens.start());
+        stacks.get(position).filter(|stack| stack.tokens == *tokens)
+    }
+}
+
+/// Says how to copy a partition.
+pub struct RangePlan<'a> {
+    pub tokens: Tokens,
+    /// The time of the last erasure in it, or 0.
+    pub erased_ms: u64,
+    pub earlier: Option<&'a EarlierBackup>,
+    /// Whether to read the earlier layers, and so find damage that has not changed their size.
+    pub rereads: bool,
+    pub checker: &'a BackupChecker,
+}
 
 /// An unfinished backup, in a directory whose name ends in `.partial`.
 pub struct Download {
     to: PathBuf,
     partial: PathBuf,
     layers: Layers,
-    /// The backup whose layers this one shares.
-    earlier: Option<Layers>,
+    /// Whether the store answers questions about its Merkle trees.
+    has_tree: bool,
     /// Identifies the store and the boot from which all pages must come.
     pub source: String,
     pub cluster: Cluster,
@@ -76,7 +128,7 @@ impl Download {
         }
 
         Identity::read(&partial)?.ok_or_else(damaged)?;
-        Layers::create(&partial, page.get(COMMITS).ok_or_else(damaged)?)?;
+        Layers::create(&partial, page.get(pages::COMMITS).ok_or_else(damaged)?)?;
 
         // This file comes last, because it shows that the backup can be resumed.
         replace(&BootFile::path(&partial), page.get("boot").ok_or_else(damaged)?)?;
@@ -86,7 +138,12 @@ impl Download {
     /// Continues an interrupted backup. Returns `None` if there is none from the boot that sent `header`.
     pub fn resume(to: &Path, header: &Bytes) -> Option<Self> {
         let page = Page::decode(header)?;
-        Self::reopen(to).filter(|download| page.get(pages::SOURCE) == Some(download.source.as_bytes()))
+        let download =
+            Self::reopen(to).filter(|download| page.source().as_ref() == Some(&download.source))?;
+        Some(Self {
+            has_tree: page.get(pages::ERASED).is_some(),
+            ..download
+        })
     }
 
     /// Opens an interrupted backup, whichever boot it is from.
@@ -94,12 +151,12 @@ impl Download {
         let partial = with_suffix(to, PARTIAL);
         let source = pages::source_of(BootFile::read(&partial).ok()??);
         let cluster = cluster_file::read(&partial).ok()??;
-        let layers = Layers::resume(&partial).ok()?;
+        let layers = Layers::resume(&partial).ok().filter(|layers| layers.has_leaves)?;
         Some(Self {
             to: to.to_owned(),
             partial,
             layers,
-            earlier: None,
+            has_tree: false,
             source,
             cluster,
         })
@@ -110,89 +167,65 @@ impl Download {
         remove_directory(&with_suffix(to, PARTIAL))
     }
 
-    /// Shares the unchanged records with the backup `earlier`, if that has layers. Returns whether it will.
-    pub fn share_with(&mut self, earlier: &Path) -> bool {
-        self.earlier = Layers::open(earlier).ok();
-        self.earlier.is_some()
-    }
-
     /// Returns whether a resumed backup has these `tokens` already.
     pub fn has(&self, tokens: &Tokens) -> bool {
         let last = self.layers.stacks.last();
         last.is_some_and(|last| last.tokens.end() >= tokens.start())
     }
 
-    /// Durably adds all records within `tokens`, or none. Ranges must come in ascending order.
+    /// Durably adds all records of a partition, or none. Partitions must come in ascending order.
     ///
-    /// Returns the damage that it has found in the earlier backup, if any. It then shares nothing of this range.
+    /// Returns the damage that it has found in the earlier backup, if any. It then shares nothing of this partition.
     pub fn add(
         &mut self,
-        tokens: &Tokens,
+        plan: &RangePlan<'_>,
         fetch: &mut Fetch<'_>,
     ) -> Result<Option<EngineError>, DownloadError> {
-        let (shared, damage) = match self.copy_changes(tokens, fetch) {
-            Err(DownloadError::Engine(damage)) => (None, Some(damage)),
+        let (stack, damage) = match self.copy(plan, plan.earlier, fetch) {
+            Err(DownloadError::Engine(damage @ EngineError::Damaged(_))) => {
+                (self.copy(plan, None, fetch)?, Some(damage))
+            }
             copied => (copied?, None),
         };
-        let layers = match shared {
-            Some(layers) => layers,
-            None => self.copy_all(tokens, fetch)?,
-        };
-        self.layers.push(Stack {
-            tokens: tokens.clone(),
-            layers,
-        })?;
+        self.layers.push(stack)?;
         Ok(damage)
     }
 
-    fn copy_all(&self, tokens: &Tokens, fetch: &mut Fetch<'_>) -> Result<Vec<LayerName>, DownloadError> {
-        let mut copy = RangeCopy {
-            tokens,
-            fetch,
-            layer: self.layers.new_layer()?,
-            is_base: true,
-        };
-        copy.copy_all()?;
-        Ok(Vec::from_iter(copy.layer.finish()?))
-    }
-
-    /// Returns the layers of the range, or `None` if there are no earlier ones.
-    fn copy_changes(
+    fn copy(
         &self,
-        tokens: &Tokens,
+        plan: &RangePlan<'_>,
+        earlier: Option<&EarlierBackup>,
         fetch: &mut Fetch<'_>,
-    ) -> Result<Option<Vec<LayerName>>, DownloadError> {
-        let Some(earlier) = &self.earlier else {
-            return Ok(None);
-        };
-        let stack = earlier.stacks.iter().find(|stack| stack.tokens == *tokens);
-        let Some(Stack { layers, .. }) = stack.filter(|stack| !stack.layers.is_empty()) else {
-            return Ok(None);
-        };
-
-        let sizes = layers.iter().map(|layer| earlier.size_of(*layer));
-        let sizes = sizes.collect::<Result<Vec<_>, _>>()?;
-        let layers_max = LAYERS_MAX + (tokens.start() >> 58) as usize;
-        let is_base = layers.len() >= layers_max || sizes[1..].iter().sum::<u64>() > sizes[0];
+    ) -> Result<Stack, DownloadError> {
+        let mut stack = Stack::empty(plan.tokens.clone(), plan.erased_ms);
+        if let Some(earlier) = earlier
+            && let Some(shared) = earlier.stack(&plan.tokens)
+        {
+            for layer in &shared.layers {
+                plan.checker
+                    .check_layer(&earlier.layers, layer, &mut |_| plan.rereads)?;
+            }
+            self.layers.share(&earlier.layers, &shared.layers)?;
+            stack = shared.clone();
+        }
 
         let mut copy = RangeCopy {
-            tokens,
+            folder: &self.layers,
             fetch,
-            layer: self.layers.new_layer()?,
-            is_base,
+            has_tree: self.has_tree,
         };
-        copy.copy_changes(earlier.merged(layers))?;
-
-        let mut layers = if is_base { Vec::new() } else { layers.clone() };
-        self.layers.share(earlier, &layers)?;
-        layers.extend(copy.layer.finish()?);
-        Ok(Some(layers))
+        copy.update(&mut stack)?;
+        if let Some(start) = stack.merge_start(plan.erased_ms) {
+            self.layers.merge(&mut stack, start)?;
+        }
+        stack.erased_ms = plan.erased_ms;
+        Ok(stack)
     }
 
-    /// Reads the backup back to verify it. A damaged one is deleted.
-    pub fn verify(self) -> Result<VerifiedDownload, DownloadError> {
+    /// Reads the files back that no other backup has. A damaged backup is deleted.
+    pub fn verify(self, checker: &BackupChecker) -> Result<VerifiedDownload, DownloadError> {
         self.layers.close()?;
-        let verified = match Store::verify(&self.partial, |_| ()) {
+        let verified = match checker.check(&self.partial, &mut |file| !file.is_shared) {
             Ok(verified) => verified,
             Err(error) => {
                 drop(Self::discard(&self.to));

@@ -3,36 +3,40 @@
 //! Each page comes from its own snapshot. One snapshot for the whole backup would keep every table that a
 //! merge replaces in the meantime, which can double the store's size.
 //!
-//! The *header* is a page with the store's small files, by name. The answer to a [`Question`] ends with an entry
-//! without a key, which has the digests, or a byte for each known record that is 1 if the store has seen it.
+//! The *header* is a page with the store's small files, by name.
 
 use std::ops::Bound;
 use std::{fs, io};
 
-use bytes::Bytes;
+use cartwheel_core::anti_entropy::{Leaf, TreeNode};
 use cartwheel_core::ring::Token;
 
-use super::comparison::{self, Question};
+use super::notes::{Erasures, decode_erasures, encode_erasures};
+use super::question::Question;
 use super::{BackupError, FILES};
-use crate::database::{Gaps, Keyspace, Slice, Tokens};
+use crate::database::{Gaps, Keyspace, Tokens, token_of};
 use crate::directory::boot::BootFile;
 use crate::engine::{Engine, token_range};
-use crate::layers::{COMMITS, Page, PageWriter};
+use crate::layers::{Page, PageWriter, partitions_of};
 
 /// A page is full once it reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
-/// The digests of a window that has grown beyond this size are given up, so that the request ends in time.
-const DIGESTED_BYTES_MAX: usize = 64 << 20;
 
 /// The header's entry that identifies the store and its boot.
 pub const SOURCE: &str = "source";
-/// The header's entry without which the command of 0.2.0 asks no [`Question`].
-const COMPARES: &str = "compares";
+pub const COMMITS: &str = "commits";
+/// The header's entry with the [`Erasures`]. A store of 0.2.0 lacks it, and cannot answer a [`Question`].
+pub const ERASED: &str = "erased";
 
 impl Page {
     /// Returns the store and the boot that have sent a header, as requests for pages must name them.
     pub fn source(&self) -> Option<String> {
         String::from_utf8(self.get(SOURCE)?.to_vec()).ok()
+    }
+
+    /// Returns the erasures in a header.
+    pub fn erasures(&self) -> Erasures {
+        decode_erasures(self.get(ERASED).unwrap_or_default())
     }
 }
 
@@ -40,13 +44,11 @@ pub fn source_of(boot: BootFile) -> String {
     format!("{:016x}-{}", boot.store.0, boot.number)
 }
 
-type Scanned = Result<(Slice, Slice), BackupError>;
-
 impl Engine {
     pub fn backup_header(&self) -> Result<Vec<u8>, BackupError> {
         let mut page = PageWriter::default();
         page.add(SOURCE.as_bytes(), self.backup_source()?.as_bytes());
-        page.add(COMPARES.as_bytes(), &[]);
+        page.add(ERASED.as_bytes(), &encode_erasures(&self.erasures()));
 
         let _unchanged = self.saved_cluster.lock();
         for name in FILES {
@@ -69,39 +71,70 @@ impl Engine {
         &self,
         source: &str,
         tokens: &Tokens,
-        after: Vec<u8>,
-        question: Option<Bytes>,
+        after: &[u8],
+        question: Option<&[u8]>,
     ) -> Result<Vec<u8>, BackupError> {
         if self.backup_source()? != source {
             return Err(BackupError::Restarted);
         }
-        let question = question
-            .map(|bytes| Question::decode(&bytes).ok_or(BackupError::Question))
-            .transpose()?;
 
-        let mut range = token_range(Token(*tokens.start()), Token(*tokens.end()));
-        // For the first page, `after` is empty, and must not move the start of the range backwards.
-        if after[..] >= tokens.start().to_be_bytes()[..] {
-            range.0 = Bound::Excluded(after);
-        }
-        let snapshot = self.db.snapshot();
-        let records = snapshot.range(Keyspace::Records, range).map(|entry| {
-            entry.map_err(|error| {
-                self.read_failed(&error);
-                BackupError::Damaged
-            })
-        });
-
+        let first = Token(*tokens.start());
         let Some(question) = question else {
-            let (page, has_more) = fill_page(records)?;
-            return Ok(page.finish(has_more));
+            return self.page_of_records([(first, Token(*tokens.end()))], after);
         };
-        let window = records.take_while(|entry| !matches!(entry, Ok((key, _)) if !question.covers(key)));
-        if question.wants_records() {
-            unknown_records(window, &question)
-        } else {
-            digests(window, &question)
+        let partitions = partitions_of(tokens);
+        match Question::decode(question).ok_or(BackupError::Question)? {
+            Question::Hashes(parents) => Ok(self.page_of_hashes(tokens, &parents)),
+            Question::Records(leaves) => {
+                let tokens_of = |leaf| Leaf(leaf).tokens(first.partition(partitions), partitions);
+                self.page_of_records(leaves.into_iter().map(tokens_of), after)
+            }
         }
+    }
+
+    fn page_of_records(
+        &self,
+        ranges: impl IntoIterator<Item = (Token, Token)>,
+        after: &[u8],
+    ) -> Result<Vec<u8>, BackupError> {
+        let snapshot = self.db.snapshot();
+        let mut page = PageWriter::default();
+        for (first, last) in ranges {
+            if last.0 < token_of(after) {
+                continue;
+            }
+            let mut range = token_range(first, last);
+            if *after >= first.0.to_be_bytes()[..] {
+                range.0 = Bound::Excluded(after.to_vec());
+            }
+
+            for entry in snapshot.range(Keyspace::Records, range) {
+                let (key, record) = entry.map_err(|error| {
+                    self.read_failed(&error);
+                    BackupError::Damaged
+                })?;
+                page.add(&key, &record);
+                if page.bytes() >= PAGE_BYTES {
+                    return Ok(page.finish(true));
+                }
+            }
+        }
+        Ok(page.finish(false))
+    }
+
+    fn page_of_hashes(&self, tokens: &Tokens, parents: &[TreeNode]) -> Vec<u8> {
+        let partition = Token(*tokens.start()).partition(partitions_of(tokens));
+        let mut page = PageWriter::default();
+        let mut bytes = Vec::new();
+        // One parent at a time, because commits wait for the tree meanwhile.
+        for parent in parents {
+            let Ok(hashes) = self.tree_hashes(partition, &Vec::from_iter(parent.children())) else {
+                return page.finish(false);
+            };
+            bytes.extend(hashes.iter().flat_map(|hash| (hash.0 as u64).to_le_bytes()));
+        }
+        page.add(&[], &bytes);
+        page.finish(false)
     }
 
     fn backup_source(&self) -> Result<String, BackupError> {
@@ -113,54 +146,4 @@ impl Engine {
             _ => Err(BackupError::Damaged),
         }
     }
-}
-
-/// Returns the page, and whether it is full.
-fn fill_page(records: impl Iterator<Item = Scanned>) -> Result<(PageWriter, bool), BackupError> {
-    let mut page = PageWriter::default();
-    for entry in records {
-        let (key, record) = entry?;
-        page.add(&key, &record);
-        if page.bytes() >= PAGE_BYTES {
-            return Ok((page, true));
-        }
-    }
-    Ok((page, false))
-}
-
-fn digests(window: impl Iterator<Item = Scanned>, question: &Question) -> Result<Vec<u8>, BackupError> {
-    let mut digests = vec![0; question.wanted.len()];
-    let mut bytes = 0;
-    for entry in window {
-        let (key, record) = entry?;
-        question.add_to_digests(&mut digests, &key, &record);
-        bytes += key.len() + record.len();
-        if bytes > DIGESTED_BYTES_MAX {
-            break;
-        }
-    }
-
-    let mut page = PageWriter::default();
-    page.add(&[], &comparison::to_bytes(&digests));
-    Ok(page.finish(bytes > DIGESTED_BYTES_MAX))
-}
-
-fn unknown_records(
-    window: impl Iterator<Item = Scanned>,
-    question: &Question,
-) -> Result<Vec<u8>, BackupError> {
-    let positions = question.positions();
-    let mut seen = vec![0; question.known.len()];
-    let unknown = window.filter(|entry| {
-        let Ok((key, record)) = entry else { return true };
-        if !question.wants(key) {
-            return false;
-        }
-        let position = positions.get(&question.hash(key, record));
-        position.inspect(|position| seen[**position] = 1).is_none()
-    });
-
-    let (mut page, has_more) = fill_page(unknown)?;
-    page.add(&[], &seen);
-    Ok(page.finish(has_more))
 }

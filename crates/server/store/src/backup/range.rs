@@ -1,235 +1,178 @@
-//! Fetches the records of one range into a layer.
+//! Fetches the changed leaves of one partition into a layer.
 
-use std::collections::BTreeMap;
-use std::io;
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cartwheel_core::anti_entropy::TreeNode;
 
-use super::comparison::{self, Question};
 use super::download::{DownloadError, damaged};
-use crate::database::{Tokens, token_of};
-use crate::layers::{LayerWriter, Merged, Page, StoredRecord};
+use super::question::Question;
+use crate::database::token_of;
+use crate::layers::leaves::hash_of;
+use crate::layers::{LayerWriter, Layers, Leaves, Page, Stack, StoredRecord, Summary, leaf_of};
 
-/// These bound the size of a [`Question`], the work of answering it, and the memory of the command.
-const WINDOW_RECORDS_MAX: usize = 16_384;
-const WINDOW_BYTES_MAX: usize = 16 << 20;
+/// Bounds the work of one request.
+const LEAVES_PER_QUESTION: usize = 1_024;
 
 /// Returns the page that follows a disk key, or the answer to a question about the records after it. It is not
 /// generic, because the command is compiled without optimization.
 pub type Fetch<'a> = dyn FnMut(&[u8], Option<Vec<u8>>) -> Result<Bytes, String> + 'a;
 
 pub struct RangeCopy<'a, 'f> {
-    pub tokens: &'a Tokens,
+    pub folder: &'a Layers,
     pub fetch: &'a mut Fetch<'f>,
-    pub layer: LayerWriter,
-    /// Whether the layer will be the lowest, and so needs the unchanged records too.
-    pub is_base: bool,
+    pub has_tree: bool,
 }
 
 impl RangeCopy<'_, '_> {
-    pub fn copy_all(&mut self) -> Result<(), DownloadError> {
-        let mut after = Bytes::new();
-        loop {
-            let page = self.ask(&after, None)?;
-            self.check_records(&page, &mut after)?;
-            self.write(page.entries)?;
-            if !page.has_more {
-                return Ok(());
-            }
+    /// Gives `stack`, whose layers are in the folder, the store's records. Fails with [`DownloadError::Engine`] if
+    /// one of those layers is damaged.
+    pub fn update(&mut self, stack: &mut Stack) -> Result<(), DownloadError> {
+        let mut top = None;
+        if self.has_tree && !stack.layers.is_empty() {
+            top = self.hashes(&[TreeNode::ROOT])?;
         }
+        if top
+            .as_ref()
+            .is_some_and(|top| top.iter().fold(0, |all, one| all ^ one) == stack.summary.hash)
+        {
+            return Ok(());
+        }
+
+        let mut leaves = self.folder.leaves(&stack.layers)?;
+        let differing = match top {
+            Some(top) => self.differing_leaves(&leaves, top)?,
+            None => None,
+        };
+        let mut overlay = Overlay {
+            layer: self.folder.new_layer(),
+            known: &leaves,
+            changed: Leaves::new(),
+        };
+        // One scan is cheaper than a search for each of many leaves.
+        match differing.filter(|differing| differing.len() <= LEAVES_PER_QUESTION.max(leaves.len() / 4)) {
+            Some(differing) => {
+                for wanted in differing.chunks(LEAVES_PER_QUESTION) {
+                    self.copy(stack, Some(wanted), &mut overlay)?;
+                }
+            }
+            None => self.copy(stack, None, &mut overlay)?,
+        }
+
+        let Overlay { layer, changed, .. } = overlay;
+        stack.layers.extend(layer.finish(&changed)?);
+        leaves.extend(changed);
+        stack.summary = leaves.into_values().sum();
+        Ok(())
     }
 
-    /// Fails with [`DownloadError::Engine`] if, and only if, `earlier` is damaged.
-    pub fn copy_changes(&mut self, earlier: Merged) -> Result<(), DownloadError> {
-        let seed = getrandom::u64().map_err(io::Error::other)?;
-        let mut earlier = earlier.peekable();
-        let mut after = Bytes::new();
-        loop {
-            let mut window = Vec::new();
-            let mut bytes = 0;
-            while window.len() < WINDOW_RECORDS_MAX
-                && bytes < WINDOW_BYTES_MAX
-                && let Some((key, record)) = earlier.next().transpose()?
-            {
-                bytes += key.len() + record.len();
-                window.push((key, record));
-            }
-
-            let until = match (window.last(), earlier.peek()) {
-                (Some((key, _)), Some(_)) => key.clone(),
-                _ => Bytes::new(),
-            };
-            let mut question = Question::new(until, window.len(), seed);
-            self.compare_digests(&window, &after, &mut question)?;
-            self.copy_differences(&window, after, &mut question)?;
-            after = question.until;
-            if after.is_empty() {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Makes `question` want the groups that differ.
-    fn compare_digests(
+    /// Descends the tree, whose first level has the `hashes`. Returns `None` if the store has no tree any more.
+    fn differing_leaves(
         &mut self,
-        window: &[StoredRecord],
-        after: &[u8],
-        question: &mut Question,
-    ) -> Result<(), DownloadError> {
-        let mut ours = vec![0; question.wanted.len()];
-        for (key, record) in window {
-            question.add_to_digests(&mut ours, key, record);
-        }
+        leaves: &Leaves,
+        mut hashes: Vec<u64>,
+    ) -> Result<Option<Vec<u16>>, DownloadError> {
+        let mut nodes = vec![TreeNode::ROOT];
+        loop {
+            let children = nodes.iter().flat_map(|node| node.children()).zip(hashes);
+            let differing = children.filter(|(child, hash)| hash_of(*child, leaves) != *hash);
+            nodes = differing.map(|(child, _)| child).collect();
+            if nodes.iter().all(|node| node.leaf().is_some()) {
+                return Ok(Some(nodes.iter().map(|node| node.index()).collect()));
+            }
 
-        let page = self.ask(after, Some(question))?;
-        let theirs = comparison::from_bytes(page.get("").unwrap_or_default());
-        if theirs.len() != ours.len() {
+            let Some(lower) = self.hashes(&nodes)? else {
+                return Ok(None);
+            };
+            hashes = lower;
+        }
+    }
+
+    /// Returns the hashes of the children of `parents`, or `None` while the store is building its tree.
+    fn hashes(&mut self, parents: &[TreeNode]) -> Result<Option<Vec<u64>>, DownloadError> {
+        let page = self.ask(&[], Some(&Question::Hashes(parents.to_vec())))?;
+        let Some((hashes, _)) = page.get("").map(<[u8]>::as_chunks) else {
+            return Ok(None);
+        };
+        if hashes.len() != parents.iter().flat_map(|parent| parent.children()).count() {
             return Err(damaged());
         }
-        let differs = |(ours, theirs)| u8::from(page.has_more || ours != theirs);
-        question.wanted = ours.into_iter().zip(theirs).map(differs).collect();
-        Ok(())
+        Ok(Some(hashes.iter().copied().map(u64::from_le_bytes).collect()))
     }
 
-    fn copy_differences(
+    /// Fetches the `wanted` leaves, or all.
+    fn copy(
         &mut self,
-        mut window: &[StoredRecord],
-        mut after: Bytes,
-        question: &mut Question,
+        stack: &Stack,
+        wanted: Option<&[u16]>,
+        overlay: &mut Overlay,
     ) -> Result<(), DownloadError> {
-        let mut has_more = question.wants_records();
-        while has_more {
-            let wanted = window.iter().filter(|(key, _)| question.wants(key));
-            question.known = wanted.map(|(key, record)| question.hash(key, record)).collect();
+        let question = wanted.map(|leaves| Question::Records(leaves.to_vec()));
+        let mut unseen: BTreeSet<u16> = match wanted {
+            Some(leaves) => leaves.iter().copied().collect(),
+            None => overlay.known.keys().copied().collect(),
+        };
 
-            let mut page = self.ask(&after, Some(question))?;
-            let (_, seen) = page.entries.pop().ok_or_else(damaged)?;
-            self.check_records(&page, &mut after)?;
-            if seen.len() != question.known.len() || !question.covers(&after) {
+        let mut after = Bytes::new();
+        let mut current = 0;
+        let mut records = Vec::new();
+        let mut has_more = true;
+        while has_more {
+            let page = self.ask(&after, question.as_ref())?;
+            has_more = page.has_more;
+            if has_more && page.entries.is_empty() {
                 return Err(damaged());
             }
-            has_more = page.has_more;
 
-            let covered;
-            (covered, window) =
-                window.split_at(window.partition_point(|(key, _)| !has_more || *key <= after));
-            let mut seen = seen.into_iter();
-            let mut records = BTreeMap::new();
-            for (key, record) in covered {
-                let is_unchanged = !question.wants(key) || seen.next() == Some(1);
-                match (is_unchanged, self.is_base) {
-                    (true, true) => records.insert(key.clone(), record.clone()),
-                    (false, false) => records.insert(key.clone(), Bytes::new()),
-                    _ => None,
-                };
+            for (key, record) in page.entries {
+                let leaf = leaf_of(&key, &stack.tokens);
+                let is_wanted = wanted.is_none_or(|leaves| leaves.binary_search(&leaf).is_ok());
+                if key <= after || !stack.tokens.contains(&token_of(&key)) || !is_wanted {
+                    return Err(damaged());
+                }
+                if leaf != current && !records.is_empty() {
+                    overlay.set(current, &std::mem::take(&mut records))?;
+                }
+                current = leaf;
+                unseen.remove(&leaf);
+                after.clone_from(&key);
+                records.push((key, record));
             }
-            records.extend(page.entries);
-            self.write(records)?;
         }
 
-        if self.is_base {
-            self.write(window.iter().cloned())?;
+        if !records.is_empty() {
+            overlay.set(current, &records)?;
         }
-        Ok(())
+        unseen.into_iter().try_for_each(|leaf| overlay.set(leaf, &[]))
     }
 
     fn ask(&mut self, after: &[u8], question: Option<&Question>) -> Result<Page, DownloadError> {
         let encoded = (self.fetch)(after, question.map(Question::encode)).map_err(DownloadError::Source)?;
         Page::decode(&encoded).ok_or_else(damaged)
     }
+}
 
-    /// Rejects a record that is out of order or out of range, and moves `after` to the last one.
-    fn check_records(&self, page: &Page, after: &mut Bytes) -> Result<(), DownloadError> {
-        if page.has_more && page.entries.is_empty() {
-            return Err(damaged());
-        }
-        for (key, _) in &page.entries {
-            if *key <= *after || !self.tokens.contains(&token_of(key)) {
-                return Err(damaged());
+/// A layer with the leaves that differ from the `known` ones.
+struct Overlay<'a> {
+    layer: LayerWriter,
+    known: &'a Leaves,
+    changed: Leaves,
+}
+
+impl Overlay<'_> {
+    /// The hash comes from the `records`, because the store's tree may have moved on since it was asked.
+    fn set(&mut self, leaf: u16, records: &[StoredRecord]) -> Result<(), DownloadError> {
+        let summary: Summary = records.iter().map(Summary::of).sum();
+        let known = self.known.get(&leaf).copied().unwrap_or_default();
+        if (summary.hash, summary.records) != (known.hash, known.records) {
+            for (key, record) in records {
+                self.layer.add(key, record)?;
             }
-            after.clone_from(key);
+            self.changed.insert(leaf, summary);
         }
         Ok(())
-    }
-
-    fn write(&mut self, records: impl IntoIterator<Item = StoredRecord>) -> io::Result<()> {
-        records
-            .into_iter()
-            .try_for_each(|(key, record)| self.layer.add(&key, &record))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use xxhash_rust::xxh3::xxh3_64;
-
-    use super::*;
-    use crate::database::ALL_TOKENS;
-    use crate::layers::Layers;
-    use crate::testing::{directory, open};
-
-    type Records = BTreeMap<Vec<u8>, Vec<u8>>;
-
-    fn key(number: u64) -> Vec<u8> {
-        xxh3_64(&number.to_le_bytes()).to_be_bytes().to_vec()
-    }
-
-    fn set(records: &mut Records, numbers: impl Iterator<Item = u64>, value: &[u8]) {
-        records.extend(numbers.map(|number| (key(number), value.to_vec())));
-    }
-
-    #[test]
-    fn the_layers_of_each_night_have_exactly_the_records_of_the_store() {
-        let nights: [fn(&mut Records); 7] = [
-            |records| set(records, 0..40_000, b"first"),
-            |_| (),
-            |records| set(records, (0..45_000).step_by(100), b"a few"),
-            |records| records.retain(|key, _| key[7] % 8 != 0),
-            |records| set(records, (0..40_000).step_by(4_000), &vec![7; 2 << 20]),
-            |records| set(records, 10_000..30_000, &[8; 200]),
-            Records::clear,
-        ];
-
-        let dir = directory();
-        let opened = open(&dir.path().join("data"));
-        let source = Page::decode(&opened.engine.backup_header().unwrap().into()).unwrap();
-        let source = source.source().unwrap();
-        let fetch: &mut Fetch = &mut |after, question| {
-            let question = question.map(Bytes::from);
-            let page = opened
-                .engine
-                .backup_page(&source, &ALL_TOKENS, after.into(), question);
-            Ok(page.unwrap().into())
-        };
-        Layers::create(dir.path(), &[]).unwrap();
-        let folder = Layers::resume(dir.path()).unwrap();
-
-        let mut stack = Vec::new();
-        for (night, change) in nights.into_iter().enumerate() {
-            let mut expected = Records::new();
-            opened.tamper("records", |records| {
-                change(records);
-                expected.clone_from(records);
-            });
-
-            let [base, overlay] = [true, false].map(|is_base| {
-                let mut copy = RangeCopy {
-                    tokens: &ALL_TOKENS,
-                    fetch,
-                    layer: folder.new_layer().unwrap(),
-                    is_base,
-                };
-                copy.copy_changes(folder.merged(&stack)).unwrap();
-                copy.layer.finish().unwrap()
-            });
-            assert_eq!(overlay.is_none(), night == 1, "only a change takes a layer");
-            stack.extend(overlay);
-
-            for layers in [&stack[..], base.as_slice()] {
-                let found = folder.merged(layers).map(Result::unwrap);
-                let found = found.map(|(key, record)| (key.to_vec(), record.to_vec()));
-                assert!(found.eq(expected.clone()), "night {night}");
-            }
-        }
-    }
-}
+mod tests;

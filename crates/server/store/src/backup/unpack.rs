@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use cartwheel_core::id::StoreId;
+use cartwheel_core::id::{NodeId, StoreId};
 
 use crate::database::record::{decode_with_checksum, encode_with_checksum};
 use crate::database::{Builder, Keyspace};
@@ -25,9 +25,9 @@ pub fn build_engine(
     let meta = engine::meta_without_indexes(owner, store, &layers.commits);
     builder.add(Keyspace::Meta, meta.into_iter().map(Ok))?;
 
-    let records = layers.into_records().map(|entry| {
+    let records = layers.records().map(|entry| {
         let (key, record) = entry?;
-        let record = without_later_stamp(&key, &record, fence).unwrap_or(record);
+        let record = adapted(&key, &record, NodeId::from_name(&owner.node), fence).unwrap_or(record);
         Ok(to_entry((key, record)))
     });
     builder.add(Keyspace::Records, records)?;
@@ -35,14 +35,15 @@ pub fn build_engine(
     Ok(sync_directory(dir)?)
 }
 
-/// Removes a retention timestamp that is newer than the backup's `fence`, which a restore could not revoke.
-/// Returns `None` if the record stays as it is.
-fn without_later_stamp(disk_key: &[u8], encoded: &Bytes, fence: u64) -> Option<Bytes> {
+/// Removes a retention timestamp that is newer than the backup's `fence`, which a restore could not revoke, and a
+/// hint for the `owner`, which a record from a former home can have. Returns `None` if the record stays as it is.
+fn adapted(disk_key: &[u8], encoded: &Bytes, owner: NodeId, fence: u64) -> Option<Bytes> {
     let mut record = decode_with_checksum(disk_key, encoded).ok()?;
-    if record.stamp?.fence <= fence {
+    let later_stamp = record.stamp.take_if(|stamp| stamp.fence > fence);
+    if later_stamp.is_none() && !record.hints.contains(&owner) {
         return None;
     }
 
-    record.stamp = None;
+    record.hints.retain(|home| *home != owner);
     encode_with_checksum(disk_key, &record).ok().map(Bytes::from)
 }

@@ -12,7 +12,6 @@ use cartwheel_wire::encode_key;
 use tempfile::TempDir;
 
 use super::*;
-use crate::backup::BackupError;
 use crate::database::contains;
 use crate::database::record::encode_with_checksum;
 use crate::lifecycle::open::Store;
@@ -464,100 +463,4 @@ fn reading_a_damaged_block_fences_the_store() {
     let engine = &opened.engine;
     let found = (0..KEYS).find(|n| engine.read(&key(*n)).is_err());
     assert!(found.is_some() && engine.is_damaged() && engine.is_fenced());
-}
-
-fn file_names(dir: &TempDir) -> Vec<String> {
-    let entries = fs::read_dir(dir.path()).expect("a directory");
-    entries
-        .map(|entry| {
-            entry
-                .expect("an entry")
-                .file_name()
-                .to_string_lossy()
-                .into_owned()
-        })
-        .collect()
-}
-
-#[test]
-fn a_backup_without_enough_free_space_fails_and_is_removed() {
-    let (_dir, opened) = new_store(testing::directory());
-    let backups = testing::directory();
-    let to = backups.path().join("monday");
-    opened.keep_free(u64::MAX);
-    let refused = opened.engine.back_up(&to);
-    assert!(
-        matches!(
-            refused,
-            Err(BackupError::NoRoom {
-                free_min: u64::MAX,
-                ..
-            })
-        ),
-        "{refused:?}"
-    );
-    assert_eq!(file_names(&backups), [""; 0]);
-    opened.keep_free(1);
-    opened.engine.back_up(&to).expect("there is enough space");
-    assert_eq!(file_names(&backups), ["monday"]);
-}
-
-#[test]
-fn a_failed_backup_of_a_damaged_store_is_removed() {
-    let (dir, _) = create_damaged_directory(record, "records", &[33]);
-    let backups = testing::directory();
-    let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
-    let refused = opened.engine.back_up(&backups.path().join("monday"));
-    assert!(matches!(refused, Err(BackupError::Damaged)), "{refused:?}");
-    assert_eq!(file_names(&backups), [""; 0]);
-}
-
-#[test]
-fn a_backup_cannot_have_the_suffix_of_incomplete_backups() {
-    let (_dir, opened) = new_store(testing::directory());
-    let backups = testing::directory();
-    // If this backup were allowed, the next backup `monday` would delete it.
-    let refused = opened.engine.back_up(&backups.path().join("monday.partial"));
-    assert!(matches!(refused, Err(BackupError::Name { .. })), "{refused:?}");
-    assert_eq!(file_names(&backups), [""; 0]);
-    opened
-        .engine
-        .back_up(&backups.path().join("partial"))
-        .expect("another name");
-}
-
-/// Returns the disk space used by the journal in the data directory `dir`: the size of the engine's files
-/// outside the keyspace directories.
-fn journal_bytes(dir: &Path) -> u64 {
-    let entries = fs::read_dir(dir.join("engine")).expect("a directory");
-    let sizes = entries.map(|entry| entry.expect("an entry").metadata().expect("metadata"));
-    sizes
-        .filter(Metadata::is_file)
-        .map(|file| file.blocks() * 512)
-        .sum()
-}
-
-/// The engine keeps in memory everything that is in its journal but not in its tables, so a backup must
-/// bypass the journal.
-#[test]
-fn a_backup_has_an_empty_journal_and_accepts_later_writes() {
-    let (dir, opened) = new_store(testing::directory());
-    let backups = testing::directory();
-    fill(&opened.engine, record);
-    assert!(
-        journal_bytes(dir.path()) > 1 << 19,
-        "the journal has more than 512 KiB"
-    );
-    let to = backups.path().join("monday");
-    assert_eq!(opened.engine.back_up(&to).expect("copied").records, KEYS);
-    assert!(journal_bytes(&to) < 1 << 16, "{} bytes", journal_bytes(&to));
-    drop(opened);
-
-    let opened = open(&to);
-    assert_eq!(count_intact(&opened.engine), KEYS);
-    fill(&opened.engine, hint_or_tombstone);
-    drop(opened);
-    let opened = open(&to);
-    let is_new = |n: u64| opened.engine.read(&key(n)).expect("readable") == Some(hint_or_tombstone(n));
-    assert!((0..KEYS).all(is_new), "later writes are newer than the tables");
 }

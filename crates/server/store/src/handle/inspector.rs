@@ -1,5 +1,5 @@
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::{Instant, SystemTime};
 
@@ -7,8 +7,7 @@ use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::{Key, Record};
 
-use crate::backup::catalog::{self, BackupScope, StoredBackup};
-use crate::backup::{Backup, BackupError};
+use crate::backup::BackupError;
 use crate::database::{DiskUsage, Tokens};
 use crate::engine::sample::SampleExtent;
 use crate::engine::scrub::{ScrubProgress, ScrubSettings};
@@ -61,13 +60,6 @@ impl Inspector {
         self.0.upgrade()?.key_counts()
     }
 
-    /// Copies the store to the directory `to`, blocking until it is done. The directory must not exist, and
-    /// its name must not end in `.partial`. The copy is a data directory in the state that a crash would
-    /// leave.
-    pub fn back_up(&self, to: &Path) -> Result<Backup, BackupError> {
-        self.0.upgrade().ok_or(BackupError::Closed)?.back_up(to)
-    }
-
     /// Returns what a [`Download`](crate::Download) starts with.
     pub fn backup_header(&self) -> Result<Vec<u8>, BackupError> {
         self.0.upgrade().ok_or(BackupError::Closed)?.backup_header()
@@ -78,42 +70,25 @@ impl Inspector {
         &self,
         source: &str,
         tokens: &Tokens,
-        after: Vec<u8>,
-        question: Option<Vec<u8>>,
+        after: &[u8],
+        question: Option<&[u8]>,
     ) -> Result<Vec<u8>, BackupError> {
-        self.0.upgrade().ok_or(BackupError::Closed)?.backup_page(
-            source,
-            tokens,
-            after,
-            question.map(Into::into),
-        )
+        let engine = self.0.upgrade().ok_or(BackupError::Closed)?;
+        engine.backup_page(source, tokens, after, question)
     }
 
-    /// Returns this node's backups in `dir`, newest first.
-    pub fn backups(&self, dir: &Path) -> io::Result<Vec<StoredBackup>> {
-        self.engine()?.backups(dir)
+    /// Returns when the last usable backup with this node began, in seconds since the Unix epoch.
+    pub fn last_backup(&self) -> Option<u64> {
+        self.0.upgrade()?.last_backup()
     }
 
-    /// Verifies the backup `kept`, and then deletes those with the given `names`.
-    pub fn prune_backups(&self, dir: &Path, kept: &str, names: &[String]) -> io::Result<()> {
-        // The store must be able to close during the verification.
-        let backups = self.backups(dir)?;
-        catalog::prune(dir, backups, kept, names)
-    }
-
-    /// Returns when the last backup of `scope` began, in seconds since the Unix epoch.
-    pub fn last_backup(&self, scope: BackupScope) -> Option<u64> {
-        self.0.upgrade()?.last_backup(scope)
-    }
-
-    /// Records a backup of the whole cluster that includes this node.
     pub fn record_backup(&self, began: SystemTime) -> io::Result<()> {
-        for scope in [BackupScope::Node, BackupScope::Cluster] {
-            self.engine()?
-                .record_backup(scope, began)
-                .map_err(io::Error::other)?;
-        }
-        Ok(())
+        self.engine()?.record_backup(began).map_err(io::Error::other)
+    }
+
+    /// Makes the next backup drop the replaced records that it would share in these `partitions`.
+    pub fn record_erasure(&self, partitions: &[u32], time_ms: u64) -> io::Result<()> {
+        self.engine()?.record_erasure(partitions, time_ms)
     }
 
     /// Returns the table files that are being written, or that a merge has replaced. The latter stay, with

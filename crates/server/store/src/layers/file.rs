@@ -7,27 +7,60 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::{Page, PageWriter};
+use super::{Layer, Leaves, Page, PageWriter, leaves};
 use crate::database::{with_checksum, without_checksum};
 use crate::error::EngineError;
 
 /// A reader holds one page of each layer. LZ4 gains nothing from larger ones.
 const PAGE_BYTES: usize = 64 << 10;
 const UNFINISHED: &str = "new";
+/// No block of LZ4 expands by more.
+const LZ4_RATIO_MAX: usize = 255;
 
 /// The hash of a layer's file.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct LayerName(pub u64);
 
 impl LayerName {
     pub fn path(self, folder: &Path) -> PathBuf {
         folder.join(format!("{:016x}", self.0))
     }
+
+    /// Checks that the file at `path` has this hash. The error says why not.
+    pub fn check(self, path: &Path) -> Result<(), String> {
+        let mut hash = Xxh3Default::new();
+        File::open(path)
+            .and_then(|file| io::copy(&mut io::BufReader::with_capacity(PAGE_BYTES, file), &mut hash))
+            .map_err(|error| error.to_string())?;
+        if hash.digest() != self.0 {
+            return Err("it fails its checksum".to_owned());
+        }
+        Ok(())
+    }
 }
 
 pub fn frame(page: &[u8]) -> Vec<u8> {
     let body = with_checksum(lz4_flex::block::compress_prepend_size(page));
     [&(body.len() as u32).to_le_bytes()[..], &body].concat()
+}
+
+fn decompress(body: &[u8]) -> Option<Vec<u8>> {
+    let (size, block) = lz4_flex::block::uncompressed_size(body).ok()?;
+    (size / LZ4_RATIO_MAX <= block.len()).then(|| lz4_flex::block::decompress(block, size).ok())?
+}
+
+/// Returns no leaves for a layer of format 2.
+pub fn read_leaves(folder: &Path, layer: &Layer) -> Result<Leaves, EngineError> {
+    if layer.leaves_at == 0 {
+        return Ok(Leaves::new());
+    }
+    let mut reader = PageReader::new(layer.name.path(folder));
+    reader.offset = layer.leaves_at;
+    let page = reader.next_page()?.unwrap_or_default();
+    let encoded = page
+        .get("")
+        .ok_or_else(|| reader.damaged("it lacks its leaves"))?;
+    Ok(leaves::decode(encoded).collect())
 }
 
 /// Opens the file anew for each page, because a merge reads more layers at once than a process may have open.
@@ -65,7 +98,7 @@ impl PageReader {
 
         let frame = self.read_frame().map_err(|error| self.damaged(error))?;
         let page = without_checksum(&frame[size_of::<u32>()..])
-            .and_then(|body| lz4_flex::block::decompress_size_prepended(body).ok())
+            .and_then(decompress)
             .and_then(|page| Page::decode(&page.into()))
             .ok_or_else(|| self.damaged("it fails its checksum"))?;
         self.offset += frame.len() as u64;
@@ -99,27 +132,22 @@ impl PageReader {
 
 pub struct LayerWriter {
     folder: PathBuf,
-    file: File,
+    /// Created with the first page, because most backups change few partitions.
+    file: Option<File>,
     page: PageWriter,
     hash: Xxh3Default,
-    is_empty: bool,
+    layer: Layer,
 }
 
 impl LayerWriter {
-    pub(super) fn create(folder: &Path) -> io::Result<Self> {
-        let file = File::options()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(folder.join(UNFINISHED))?;
-        Ok(Self {
+    pub(super) fn new(folder: &Path) -> Self {
+        Self {
             folder: folder.to_owned(),
-            file,
+            file: None,
             page: PageWriter::default(),
             hash: Xxh3Default::new(),
-            is_empty: true,
-        })
+            layer: Layer::default(),
+        }
     }
 
     /// Keys must come in ascending order.
@@ -128,25 +156,41 @@ impl LayerWriter {
             self.write_page(true)?;
         }
         self.page.add(key, record);
-        self.is_empty = false;
+        self.layer.record_bytes += (key.len() + record.len()) as u64;
         Ok(())
     }
 
-    /// Syncs the file, but not its name. Returns `None` if the layer is empty.
-    pub fn finish(mut self) -> io::Result<Option<LayerName>> {
-        if self.is_empty {
+    /// Syncs the file, but not its name. Returns `None` if the layer has no `leaves`.
+    pub fn finish(mut self, leaves: &Leaves) -> io::Result<Option<Layer>> {
+        if leaves.is_empty() {
             return Ok(None);
         }
-        self.write_page(false)?;
-        self.file.sync_all()?;
-        let name = LayerName(self.hash.digest());
-        fs::rename(self.folder.join(UNFINISHED), name.path(&self.folder))?;
-        Ok(Some(name))
+        self.write_page(true)?;
+        self.layer.leaves_at = self.layer.file_bytes;
+        self.page.add(&[], &leaves::encode(leaves));
+        self.write_page(false)?.sync_all()?;
+
+        self.layer.name = LayerName(self.hash.digest());
+        fs::rename(self.folder.join(UNFINISHED), self.layer.name.path(&self.folder))?;
+        Ok(Some(self.layer))
     }
 
-    fn write_page(&mut self, has_more: bool) -> io::Result<()> {
+    fn write_page(&mut self, has_more: bool) -> io::Result<&mut File> {
         let frame = frame(&std::mem::take(&mut self.page).finish(has_more));
         self.hash.update(&frame);
-        self.file.write_all(&frame)
+        self.layer.file_bytes += frame.len() as u64;
+
+        let file = match self.file.take() {
+            Some(file) => file,
+            None => File::options()
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .mode(0o600)
+                .open(self.folder.join(UNFINISHED))?,
+        };
+        let file = self.file.insert(file);
+        file.write_all(&frame)?;
+        Ok(file)
     }
 }

@@ -228,10 +228,7 @@ impl OldRecords {
         match self {
             Self::Engine(remains) => Box::new(remains.records()),
             Self::Backup { layers, gaps } => {
-                let records = layers
-                    .stacks
-                    .iter()
-                    .flat_map(|stack| layers.merged(&stack.layers));
+                let records = layers.records();
                 let readable =
                     records.filter_map(|entry| entry.inspect_err(|_| gaps.update(|gaps| gaps + 1)).ok());
                 Box::new(readable.map(to_entry).map(Ok))

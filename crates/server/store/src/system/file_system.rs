@@ -46,7 +46,32 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 /// Makes created, renamed and removed entries of `dir` durable.
 pub fn sync_directory(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
+    File::open(dir)?.sync_all().map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidInput => io::Error::new(
+            io::ErrorKind::Unsupported,
+            "its file system cannot sync a directory, so a crash could lose files; use another one",
+        ),
+        _ => error,
+    })
+}
+
+/// Returns the total size of the files in and below `dir`. Symbolic links are not followed.
+pub fn size_of_tree(dir: &Path) -> u64 {
+    sum_over_files(dir, fs::Metadata::len)
+}
+
+/// Like [`size_of_tree`], without the files that have another hard link.
+pub fn unshared_bytes(dir: &Path) -> u64 {
+    sum_over_files(dir, |file| if file.nlink() > 1 { 0 } else { file.len() })
+}
+
+fn sum_over_files(dir: &Path, size: fn(&fs::Metadata) -> u64) -> u64 {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let sizes = entries.map(|entry| match entry.metadata() {
+        Ok(found) if found.is_dir() => sum_over_files(&entry.path(), size),
+        found => found.as_ref().map_or(0, size),
+    });
+    sizes.sum()
 }
 
 /// Atomically and durably replaces the contents of the file at `path` with `bytes`.

@@ -229,14 +229,9 @@ fn a_journal_that_cannot_be_written_counts_as_a_disk_error() {
 
 #[test]
 fn a_backup_can_be_restored_to_a_path_with_a_trailing_slash() {
-    let dir = TempDir::new().expect("a directory");
     let parent = TempDir::new().expect("a directory");
     let backup = parent.path().join("monday");
-    start(dir.path())
-        .into_handle()
-        .inspector()
-        .back_up(&backup)
-        .expect("copied");
+    drop(open(&backup));
     let restored = parent.path().join("data/");
     fs::create_dir(&restored).expect("created");
     Store::restore(&backup, &restored, &identity(), |cluster| cluster).expect("restored");

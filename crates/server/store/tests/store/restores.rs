@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use cartwheel_store::{OpenError, RestoreError, Store};
 use tempfile::TempDir;
 
-use crate::support::{identity, open, start};
+use crate::support::{identity, open};
 
 struct Machine {
     backup: PathBuf,
@@ -20,11 +20,7 @@ impl Machine {
     fn with_backup() -> Self {
         let root = TempDir::new().expect("a directory");
         let backup = root.path().join("monday");
-        start(&root.path().join("original"))
-            .into_handle()
-            .inspector()
-            .back_up(&backup)
-            .expect("copied");
+        drop(open(&backup));
 
         let data = root.path().join("data");
         let inside = data.join("restore.partial");

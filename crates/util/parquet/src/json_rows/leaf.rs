@@ -1,42 +1,89 @@
 //! A position in the entries of a leaf column, whatever its physical type.
 
-use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+
+use parquet::column::page::PageReader;
+use parquet::column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader};
 use parquet::data_type::DataType;
 use parquet::errors::{ParquetError, Result};
+use parquet::schema::types::ColumnDescriptor;
 
 use super::Levels;
-use crate::column::{BATCH_ROWS, Meaning};
+use super::pages::{FlatPages, Repetitions};
 use crate::json_value::JsonValue;
+use crate::meaning::Meaning;
+
+const BATCH_ENTRIES_MAX: usize = 256;
 
 pub(super) trait Leaf: Send {
-    fn peek(&mut self) -> Result<Levels>;
-    /// Returns whether the next entry is a further element of the list at this repetition `level`.
-    fn continues(&self, level: i16) -> bool;
+    /// Returns the levels of the next entry, or `None` at the end of the row group.
+    fn peek(&mut self) -> Result<Option<Levels>>;
     /// Passes an entry that has no value.
     fn skip(&mut self) -> Result<()>;
     fn write(&mut self, json: &mut Vec<u8>) -> Result<()>;
 }
 
-pub(super) fn open(reader: ColumnReader, meaning: Meaning) -> Box<dyn Leaf> {
-    match reader {
-        ColumnReader::BoolColumnReader(reader) => Box::new(Entries::new(reader, meaning)),
-        ColumnReader::Int32ColumnReader(reader) => Box::new(Entries::new(reader, meaning)),
-        ColumnReader::Int64ColumnReader(reader) => Box::new(Entries::new(reader, meaning)),
-        ColumnReader::Int96ColumnReader(reader) => Box::new(Entries::new(reader, meaning)),
-        ColumnReader::FloatColumnReader(reader) => Box::new(Entries::new(reader, meaning)),
-        ColumnReader::DoubleColumnReader(reader) => Box::new(Entries::new(reader, meaning)),
-        ColumnReader::ByteArrayColumnReader(reader) => Box::new(Entries::new(reader, meaning)),
-        ColumnReader::FixedLenByteArrayColumnReader(reader) => Box::new(Entries::new(reader, meaning)),
+pub(super) fn open(column: &ColumnDescriptor, pages: Box<dyn PageReader>, meaning: Meaning) -> Box<dyn Leaf> {
+    let (sender, next_pages) = channel();
+    let pages = FlatPages {
+        pages,
+        level_max: column.max_rep_level(),
+        repetitions: sender,
+    };
+    let flat = ColumnDescriptor::new(
+        column.self_type_ptr(),
+        column.max_def_level(),
+        0,
+        column.path().clone(),
+    );
+    let column = Column {
+        name: column.path().string(),
+        meaning,
+        next_pages,
+    };
+
+    match get_column_reader(Arc::new(flat), Box::new(pages)) {
+        ColumnReader::BoolColumnReader(reader) => column.entries(reader),
+        ColumnReader::Int32ColumnReader(reader) => column.entries(reader),
+        ColumnReader::Int64ColumnReader(reader) => column.entries(reader),
+        ColumnReader::Int96ColumnReader(reader) => column.entries(reader),
+        ColumnReader::FloatColumnReader(reader) => column.entries(reader),
+        ColumnReader::DoubleColumnReader(reader) => column.entries(reader),
+        ColumnReader::ByteArrayColumnReader(reader) => column.entries(reader),
+        ColumnReader::FixedLenByteArrayColumnReader(reader) => column.entries(reader),
     }
 }
 
-/// A reader with a batch of whole rows.
-struct Entries<T: DataType> {
-    reader: ColumnReaderImpl<T>,
+struct Column {
+    name: String,
     meaning: Meaning,
-    /// These two are empty if the level is always 0.
+    next_pages: Receiver<Repetitions>,
+}
+
+impl Column {
+    fn entries<T: DataType<T: JsonValue>>(self, reader: ColumnReaderImpl<T>) -> Box<dyn Leaf> {
+        Box::new(Entries {
+            column: self,
+            reader,
+            repetitions: Repetitions::default(),
+            definitions: Vec::new(),
+            values: Vec::new(),
+            entries: 0,
+            next_entry: 0,
+            next_value: 0,
+        })
+    }
+}
+
+/// A reader with a batch of entries.
+struct Entries<T: DataType> {
+    column: Column,
+    reader: ColumnReaderImpl<T>,
+    /// Those of the rest of the current page.
+    repetitions: Repetitions,
+    /// Empty if the level is always 0.
     definitions: Vec<i16>,
-    repetitions: Vec<i16>,
     values: Vec<T::T>,
     entries: usize,
     next_entry: usize,
@@ -44,61 +91,44 @@ struct Entries<T: DataType> {
 }
 
 impl<T: DataType> Entries<T> {
-    fn new(reader: ColumnReaderImpl<T>, meaning: Meaning) -> Self {
-        Self {
-            reader,
-            meaning,
-            definitions: Vec::new(),
-            repetitions: Vec::new(),
-            values: Vec::new(),
-            entries: 0,
-            next_entry: 0,
-            next_value: 0,
-        }
-    }
-
     fn read_batch(&mut self) -> Result<()> {
         self.definitions.clear();
-        self.repetitions.clear();
         self.values.clear();
         self.next_entry = 0;
         self.next_value = 0;
-        (_, _, self.entries) = self.reader.read_records(
-            BATCH_ROWS,
-            Some(&mut self.definitions),
-            Some(&mut self.repetitions),
-            &mut self.values,
-        )?;
-        if self.entries == 0 {
-            return Err(too_few_values());
+
+        // A batch ends with its page, because its values keep their pages in memory.
+        let count = self.repetitions.entries.clamp(1, BATCH_ENTRIES_MAX);
+        (_, _, self.entries) =
+            self.reader
+                .read_records(count, Some(&mut self.definitions), None, &mut self.values)?;
+        if let Ok(page) = self.column.next_pages.try_recv() {
+            self.repetitions = page;
         }
         Ok(())
     }
 }
 
-fn too_few_values() -> ParquetError {
+pub(super) fn too_few_values() -> ParquetError {
     ParquetError::EOF("a column has fewer values than its row group has rows".into())
 }
 
 impl<T: DataType<T: JsonValue>> Leaf for Entries<T> {
-    fn peek(&mut self) -> Result<Levels> {
+    fn peek(&mut self) -> Result<Option<Levels>> {
         if self.next_entry == self.entries {
             self.read_batch()?;
         }
-        let level = |levels: &[i16]| levels.get(self.next_entry).copied().unwrap_or(0);
-        Ok(Levels {
-            definition: level(&self.definitions),
-            repetition: level(&self.repetitions),
-        })
-    }
-
-    fn continues(&self, level: i16) -> bool {
-        self.repetitions.get(self.next_entry) == Some(&level)
+        let repetition = self.repetitions.peek().filter(|_| self.next_entry < self.entries);
+        Ok(repetition.map(|repetition| Levels {
+            definition: self.definitions.get(self.next_entry).copied().unwrap_or(0),
+            repetition,
+        }))
     }
 
     fn skip(&mut self) -> Result<()> {
-        self.peek()?;
+        self.peek()?.ok_or_else(too_few_values)?;
         self.next_entry += 1;
+        self.repetitions.advance();
         Ok(())
     }
 
@@ -106,6 +136,9 @@ impl<T: DataType<T: JsonValue>> Leaf for Entries<T> {
         self.skip()?;
         let value = self.values.get(self.next_value).ok_or_else(too_few_values)?;
         self.next_value += 1;
-        Ok(value.write(self.meaning, json)?)
+        let Column { name, meaning, .. } = &self.column;
+        value
+            .write(*meaning, json)
+            .map_err(|why| ParquetError::General(format!("column `{name}`: {why}")))
     }
 }

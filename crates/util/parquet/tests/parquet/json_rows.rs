@@ -6,7 +6,7 @@ use std::path::Path;
 use cartwheel_parquet::JsonRows;
 
 fn rows(path: &Path, row_bytes_max: usize) -> Result<Vec<String>, String> {
-    let mut file = JsonRows::new(File::open(path).unwrap(), row_bytes_max)?;
+    let mut file = JsonRows::new(File::open(path).unwrap(), row_bytes_max, &|_| true)?;
     let rows = std::iter::from_fn(|| file.next_row().transpose());
     rows.map(|row| Ok(String::from_utf8_lossy(&row?).into_owned()))
         .collect()

@@ -21,6 +21,8 @@ pub struct Dialect {
     pub escape: Option<u8>,
     /// Whether a backslash makes the next character text, as in PostgreSQL's text format. Cells keep their escapes.
     pub has_backslash_escapes: bool,
+    /// Whether a CR is text even at the end of a row. It becomes a backslash escape.
+    pub keeps_returns: bool,
     /// `None` to trim them if the header has a space after each separator.
     pub spaces: Option<Spaces>,
     /// Starts a line that is ignored.
@@ -56,6 +58,7 @@ impl Default for Dialect {
             quote: Some(b'"'),
             escape: None,
             has_backslash_escapes: false,
+            keeps_returns: false,
             spaces: None,
             comment: None,
             skips_lone_comments: true,

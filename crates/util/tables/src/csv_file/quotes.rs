@@ -10,6 +10,8 @@ pub struct Oddities {
     pub stray_quote: bool,
     /// Only spaces precede a quote in its cell.
     pub padded_quote: bool,
+    /// The escape character precedes a line feed or a 0. It is read as text, whereas MySQL means an escape.
+    pub mysql_escape: bool,
 }
 
 /// More than any row may have, so that a cell which keeps them is refused.
@@ -35,6 +37,7 @@ pub struct Quotes {
     quote: Option<u8>,
     escape: Option<u8>,
     has_backslash_escapes: bool,
+    keeps_returns: bool,
     trims: bool,
     comment: Option<u8>,
     lines_to_skip: usize,
@@ -55,6 +58,7 @@ pub struct Quotes {
     /// The offsets at which text followed a closing quote.
     strays: Vec<u64>,
     padded_quotes: Vec<u64>,
+    mysql_escapes: Vec<u64>,
     /// The offsets of the line feeds that have become escapes.
     escaped_line_feeds: Vec<u64>,
 }
@@ -66,6 +70,7 @@ impl Quotes {
             quote: dialect.quote,
             escape: dialect.escape,
             has_backslash_escapes: dialect.has_backslash_escapes,
+            keeps_returns: dialect.keeps_returns,
             trims: dialect.spaces == Some(Spaces::Trim),
             comment: dialect.comment,
             lines_to_skip: dialect.skipped_lines,
@@ -80,6 +85,7 @@ impl Quotes {
             rows: 0,
             strays: Vec::new(),
             padded_quotes: Vec::new(),
+            mysql_escapes: Vec::new(),
             escaped_line_feeds: Vec::new(),
         }
     }
@@ -104,7 +110,7 @@ impl Quotes {
                 scanned.push(b'\r');
                 self.offset += 1;
             }
-            if byte == b'\r' && self.quote.is_none() && self.has_line_feeds {
+            if byte == b'\r' && self.quote.is_none() && self.has_line_feeds && !self.keeps_returns {
                 self.holds_return = true;
                 continue;
             }
@@ -118,6 +124,9 @@ impl Quotes {
 
             // As in PostgreSQL, an escape is text unless a quote or another escape follows.
             if self.state == State::Escaped && ![self.quote, self.escape].contains(&Some(byte)) {
+                if b"\n0".contains(&byte) {
+                    self.mysql_escapes.push(self.offset);
+                }
                 scanned.extend(self.escape);
                 self.offset += 1;
             }
@@ -165,11 +174,17 @@ impl Quotes {
         false
     }
 
-    /// Replaces a separator or line feed after a backslash by its code, which the parser takes for text.
+    /// Replaces a separator, quote or line feed after a backslash by its code, which the parser takes for text.
     fn is_escaped(&mut self, byte: u8, scanned: &mut Vec<u8>) -> bool {
         let is_after_backslash = self.is_after_backslash;
         self.is_after_backslash = byte == b'\\' && !is_after_backslash;
-        if !is_after_backslash || ![self.separator, b'\n'].contains(&byte) {
+        let is_syntax = [self.separator, b'\n'].contains(&byte) || Some(byte) == self.quote;
+        if byte == b'\r' && self.keeps_returns {
+            if !is_after_backslash {
+                self.advance(b'\\');
+                scanned.push(b'\\');
+            }
+        } else if !is_after_backslash || !is_syntax {
             return false;
         }
 
@@ -224,6 +239,7 @@ impl Quotes {
         Oddities {
             stray_quote: take_before(&mut self.strays, offset) > 0,
             padded_quote: take_before(&mut self.padded_quotes, offset) > 0,
+            mysql_escape: take_before(&mut self.mysql_escapes, offset) > 0,
         }
     }
 

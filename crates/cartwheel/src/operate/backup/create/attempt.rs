@@ -4,7 +4,7 @@
 //! that misses its turn is *late*. Its copy of a write may have moved to a member that was already read, so it
 //! counts against the backup's redundancy even if it is copied afterwards.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,9 +16,11 @@ use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Partition;
 use cartwheel_node::backups::PageRequest;
 use cartwheel_node::data::UserBytes;
-use cartwheel_store::{Download, DownloadError, VerifiedDownload, size_of_tree};
+use cartwheel_store::{BackupChecker, Download, DownloadError, RangePlan, VerifiedDownload, size_of_tree};
 
 use super::meter::Meter;
+use super::order::Order;
+use super::sharing::Sharing;
 use super::sources::{Finder, Sources};
 use crate::common::backup_folder::{self, Copied, Manifest, State, is_recent, member_folder};
 use crate::common::duration::{age, now_ms};
@@ -32,10 +34,9 @@ const VERIFICATIONS_MAX: usize = 4;
 pub struct Attempt {
     pub dir: PathBuf,
     pub manifest: Manifest,
-    /// The backups that members may share files with, from the newest.
-    pub earlier: Vec<PathBuf>,
-    /// Those of them that this run has compared members with.
-    pub compared_with: BTreeSet<PathBuf>,
+    pub sharing: Sharing,
+    /// For each member, the size of the shared files that this run has not read.
+    pub unread_bytes: BTreeMap<String, u64>,
     downloads: BTreeMap<String, Download>,
 }
 
@@ -66,8 +67,8 @@ impl Attempt {
         Self {
             dir: dir.to_owned(),
             manifest,
-            earlier: Vec::new(),
-            compared_with: BTreeSet::new(),
+            sharing: Sharing::default(),
+            unread_bytes: BTreeMap::new(),
             downloads: BTreeMap::new(),
         }
     }
@@ -88,10 +89,7 @@ impl Attempt {
             }
         }
 
-        manifest.cartwheel_backup = fresh.cartwheel_backup;
-        // Release 0.1.3 records neither of these.
         manifest.unfinished = true;
-        manifest.redundancy = manifest.redundancy.or(fresh.redundancy);
 
         // Starting afresh is better than an unusable result, but only if enough members are available now.
         let late = manifest.names(|member| member.late);
@@ -101,8 +99,8 @@ impl Attempt {
         Ok(Self {
             dir: dir.to_owned(),
             manifest,
-            earlier: Vec::new(),
-            compared_with: BTreeSet::new(),
+            sharing: Sharing::default(),
+            unread_bytes: BTreeMap::new(),
             downloads,
         })
     }
@@ -112,6 +110,7 @@ impl Attempt {
         &mut self,
         sources: &mut Sources,
         finder: &mut Finder,
+        checker: &BackupChecker,
         meter: &Meter,
     ) -> Result<(), Interruption> {
         // Record the late members before copying the others, so that they still count as late after a crash.
@@ -120,12 +119,10 @@ impl Attempt {
 
         let order = sources.order();
         let partitions = order.target.partitions();
-        let mut names: Vec<String> = self.downloads.keys().cloned().collect();
         let mut last_check = Instant::now();
         for partition in (0..partitions).map(Partition) {
             meter.set_activity(format!("copying partition {} of {partitions}", partition.0 + 1));
-            order.sort(partition, &mut names);
-            self.copy_partition(&names, partition, sources, finder, meter)?;
+            self.copy_partition(partition, &order, sources, finder, checker, meter)?;
 
             if last_check.elapsed() >= RING_CHECK_INTERVAL {
                 check_unchanged(sources, finder)?;
@@ -138,14 +135,14 @@ impl Attempt {
     }
 
     /// Verifies the copied members, and closes the backup for good.
-    pub fn finish(&mut self, meter: &Meter) -> Result<()> {
+    pub fn finish(&mut self, checker: &BackupChecker, meter: &Meter) -> Result<()> {
         for name in self.manifest.missing() {
             if !self.downloads.contains_key(&name) {
                 backup_folder::remove_member(&self.dir, &name)?;
             }
         }
 
-        let mut results = self.verify_downloads(meter);
+        let mut results = self.verify_downloads(checker, meter);
         while let Some((name, result)) = results.pop_first() {
             let folder = member_folder(&self.dir, &name);
             let verified = result
@@ -160,6 +157,7 @@ impl Attempt {
                 records: verified.records.unwrap_or(0),
                 bytes: size_of_tree(&folder),
             };
+            self.unread_bytes.insert(name.clone(), verified.unread_bytes);
             let member = self.manifest.members.entry(name).or_default();
             member.copied = Some(copied);
             member.damaged_records = verified.damaged_records;
@@ -175,21 +173,20 @@ impl Attempt {
 
     fn verify_downloads(
         &mut self,
+        checker: &BackupChecker,
         meter: &Meter,
     ) -> BTreeMap<String, Result<VerifiedDownload, DownloadError>> {
         let mut results = BTreeMap::new();
         while !self.downloads.is_empty() {
-            let mut threads = Vec::new();
-            while threads.len() < VERIFICATIONS_MAX
-                && let Some((name, download)) = self.downloads.pop_first()
-            {
-                threads.push((name, thread::spawn(|| download.verify())));
-            }
-
-            for (name, thread) in threads {
-                meter.set_activity(format!("verifying {name}"));
-                results.insert(name, thread.join().expect("a verification does not panic"));
-            }
+            thread::scope(|scope| {
+                let downloads = std::iter::from_fn(|| self.downloads.pop_first()).take(VERIFICATIONS_MAX);
+                let threads =
+                    downloads.map(|(name, download)| (name, scope.spawn(|| download.verify(checker))));
+                for (name, thread) in Vec::from_iter(threads) {
+                    meter.set_activity(format!("verifying {name}"));
+                    results.insert(name, thread.join().expect("a verification does not panic"));
+                }
+            });
         }
         results
     }
@@ -205,30 +202,28 @@ impl Attempt {
                 self.downloads.insert(name, download);
             }
         }
-
-        for (name, download) in &mut self.downloads {
-            if !sources.available.contains_key(name) {
-                continue;
-            }
-            let mut earlier = self.earlier.iter();
-            let shared = earlier.find(|backup| download.share_with(&member_folder(backup, name)));
-            self.compared_with.extend(shared.cloned());
-        }
         Ok(())
     }
 
-    /// Copies a partition from the members, in the order of `names`.
     fn copy_partition(
         &mut self,
-        names: &[String],
         partition: Partition,
+        order: &Order,
         sources: &mut Sources,
         finder: &Finder,
+        checker: &BackupChecker,
         meter: &Meter,
     ) -> Result<(), Interruption> {
         let tokens = tokens_of(partition, &sources.cluster.ring);
+        let mut names: Vec<String> = self.downloads.keys().cloned().collect();
+        order.sort(partition, &mut names);
+        let erased_ms = sources.erasures.get(&partition.0).copied().unwrap_or(0);
+        let partitions = order.target.partitions();
 
-        for name in names {
+        for (name, shared) in names
+            .iter()
+            .zip(self.sharing.starts(&names, partition, &tokens, order))
+        {
             let download = self
                 .downloads
                 .get_mut(name)
@@ -252,7 +247,15 @@ impl Attempt {
                 page.inspect(|page| meter.add((sent + page.len()) as u64))
                     .map_err(|error| error.to_string())
             };
-            match download.add(&tokens, &mut fetch) {
+            let plan = RangePlan {
+                tokens: tokens.clone(),
+                erased_ms,
+                earlier: shared.map(|shared| &shared.files),
+                rereads: shared
+                    .is_some_and(|shared| shared.is_due(partition, partitions, self.manifest.began_ms)),
+                checker,
+            };
+            match download.add(&plan, &mut fetch) {
                 Ok(None) => {}
                 Ok(Some(damage)) => meter.say(&format!(
                     "warning: {damage}; this backup has a fresh copy, but earlier ones share that file"
@@ -283,6 +286,12 @@ fn check_can_resume(earlier: &Manifest, fresh: &Manifest) -> Result<()> {
     }
     if !is_recent(earlier.began_ms) {
         bail!("it began {}", age(earlier.began_ms));
+    }
+    if earlier.cartwheel_backup != fresh.cartwheel_backup {
+        bail!("an earlier release began it");
+    }
+    if earlier.erased_ms != fresh.erased_ms {
+        bail!("keys have been erased since");
     }
     if earlier.identity != fresh.identity {
         bail!("the cluster was still forming");

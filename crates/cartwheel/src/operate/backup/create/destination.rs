@@ -1,14 +1,13 @@
 //! Chooses the folder of a backup, and decides what happens to earlier attempts.
 
 use std::fs::{self, File};
-use std::num::NonZeroUsize;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 use cartwheel_cli::files::cannot_write;
 use cartwheel_cli::output::warn;
-use cartwheel_store::create_private_directory;
+use cartwheel_store::{BackupChecker, create_private_directory};
 
 use super::attempt::Attempt;
 use super::meter::Meter;
@@ -16,13 +15,14 @@ use super::sources::Sources;
 use crate::common::backup_folder::{self, MANIFEST, Manifest, State, is_recent};
 use crate::common::duration::{age, date, now_ms};
 use crate::operate::backup::catalog::{Backup, Catalog};
-use crate::operate::backup::retention;
-use crate::operate::backup::verify::verify_all;
+use crate::operate::backup::retention::{self, Policy};
 
 pub struct Destination {
-    /// The backup's folder, or its parent if `keep` is set.
+    /// The backup's folder, or its parent if there is a policy.
     dir: PathBuf,
-    keep: Option<NonZeroUsize>,
+    policy: Policy,
+    /// Whether the backup must share no file with others.
+    is_full: bool,
     lock: Option<File>,
     /// The lock on the backup's folder in the parent, which keeps `prune` away from it.
     inner_lock: Option<File>,
@@ -32,17 +32,17 @@ pub struct Destination {
 
 impl Destination {
     /// Fails if backups would be mixed with other files, which pruning could mistake for part of one.
-    pub fn new(dir: &Path, keep: Option<NonZeroUsize>) -> Result<Self> {
+    pub fn new(dir: &Path, policy: Policy, is_full: bool) -> Result<Self> {
         let path = dir.display();
         let is_backup = Manifest::read(dir)?.is_some();
-        if keep.is_some() && is_backup {
+        if policy.is_set() && is_backup {
             bail!("{path} is a backup; with --keep, name the folder that contains the backups");
         }
         check_is_outside_backups(dir)?;
 
         if dir.exists() && !is_backup {
             let is_empty = is_unused(dir).map_err(|error| cannot_write(dir, &error))?;
-            if keep.is_none() && !is_empty {
+            if !policy.is_set() && !is_empty {
                 let example = dir.join(folder_name(now_ms()));
                 bail!(
                     "{path} is not empty; name a new folder, such as {}",
@@ -51,20 +51,21 @@ impl Destination {
             }
         }
 
-        if keep.is_some()
+        if policy.is_set()
             && dir
                 .metadata()
                 .is_ok_and(|folder| folder.uid() != rustix::process::geteuid().as_raw())
         {
             warn(&format!(
                 "{path} belongs to another user, whose backups will neither reuse nor prune this one; for the \
-                 nightly job's folder, use `systemctl start cartwheel-backup`"
+                 scheduled job's folder, use `systemctl start cartwheel-backup`"
             ));
         }
 
         Ok(Self {
             dir: dir.to_owned(),
-            keep,
+            policy,
+            is_full,
             lock: None,
             inner_lock: None,
             deleted: Vec::new(),
@@ -75,55 +76,44 @@ impl Destination {
         if self.lock.is_none() {
             self.lock = Some(create_and_lock(&self.dir)?);
         }
-        if self.keep.is_some() {
+        if self.policy.is_set() {
             self.open_in_parent(sources, meter)
         } else {
             self.open_named(sources, meter)
         }
     }
 
-    /// Returns the other backups of the cluster that `--keep` manages, from the newest.
-    pub fn earlier_than(&self, current: &Attempt) -> Result<Vec<PathBuf>> {
-        if self.keep.is_none() {
+    /// Returns the backups with which `current` may share files, from the newest.
+    pub fn earlier_than(&self, current: &Attempt) -> Result<Vec<Backup>> {
+        if !self.policy.is_set() || current.manifest.full {
             return Ok(Vec::new());
         }
-        let backups = self.catalog(&current.manifest)?.backups.into_iter();
-        let paths = backups.map(|backup| backup.path);
-        Ok(paths.filter(|path| *path != current.dir).collect())
+        let mut backups = self.catalog(&current.manifest)?.backups;
+        backups.retain(|backup| backup.path != current.dir);
+        Ok(backups)
     }
 
-    /// Deletes the backups that `--keep` has no room for, but never `current`.
-    pub fn rotate(&mut self, current: &Attempt, meter: &Meter) -> Result<()> {
-        let Some(keep) = self.keep else { return Ok(()) };
-        let mut catalog = self.catalog(&current.manifest)?;
-        catalog
-            .backups
-            .retain(|backup| backup.path != current.dir && !backup.protected);
-
-        // `current` counts towards `keep` only once it is usable. By then it has been verified.
-        let is_finished = current.manifest.state() == State::Usable;
-        let mut places = keep.get() - usize::from(is_finished);
-
-        // While the cluster reports lost data, the last backup from before the loss may have the only copies.
-        // It is never deleted, but counts towards `keep`.
-        if current.manifest.loss().is_some() {
-            while let Some(index) = retention::last_before_loss(&catalog.backups) {
-                if verify(&mut catalog.backups[index]) {
-                    catalog.backups.remove(index);
-                    places = places.saturating_sub(1);
-                    break;
-                }
-            }
+    /// Deletes the backups that the policy does not keep, but never `current`. Its manifest gets the damage that is
+    /// found in it.
+    pub fn rotate(&mut self, current: &mut Attempt, checker: &BackupChecker, meter: &Meter) -> Result<()> {
+        if !self.policy.is_set() {
+            return Ok(());
         }
+        let mut backups = self.catalog(&current.manifest)?.backups;
+        backups.retain(|backup| backup.path != current.dir && !backup.protected);
+        backups.insert(0, Backup::new(current.dir.clone(), current.manifest.clone()));
 
-        // A backup can rot after its own night, and must not then displace a good one.
-        while let Some(index) =
-            retention::unverified_survivor(&catalog.backups, &retention::surplus(&catalog.backups, places))
-        {
-            verify(&mut catalog.backups[index]);
-        }
+        let doomed = retention::choose(
+            &mut backups,
+            &self.policy,
+            retention::surplus,
+            |survivor, replaced| {
+                survivor.check_before_deleting(Some(&replaced.manifest), &replaced.files(), checker);
+            },
+        );
+        current.manifest = backups[0].manifest.clone();
 
-        for backup in retention::surplus(&catalog.backups, places) {
+        for backup in doomed.into_iter().rev().map(|index| &backups[index]) {
             backup_folder::delete(&backup.path)?;
             meter.say(&format!("deleted {}", backup.name));
             self.deleted.push(backup.name.clone());
@@ -133,7 +123,7 @@ impl Destination {
 
     fn open_named(&mut self, sources: &Sources, meter: &Meter) -> Result<Attempt> {
         let fresh = Attempt::new(&self.dir, sources);
-        let Some(earlier) = Manifest::read(&self.dir)? else {
+        let Some(earlier) = Manifest::read_checked(&self.dir)? else {
             return Ok(fresh);
         };
 
@@ -182,27 +172,28 @@ impl Destination {
             if latest.state == State::Insufficient {
                 check_improves_on(&latest.path, sources)?;
             }
-            if latest.state == State::Unfinished {
+            if latest.state == State::Unfinished && (latest.manifest.full || !self.is_full) {
                 let lock = backup_folder::lock(&latest.path)?;
-                if let Some(earlier) = Manifest::read(&latest.path)?
-                    && let Some(attempt) = resume(&latest.path, earlier, sources, meter)
+                if let Some(earlier) = Manifest::read_checked(&latest.path)?
+                    && let Some(mut attempt) = resume(&latest.path, earlier, sources, meter)
                 {
                     self.inner_lock = Some(lock);
-                    self.make_room(&attempt, meter);
+                    self.make_room(&mut attempt, meter);
                     return Ok(attempt);
                 }
             }
         }
 
-        let attempt = Attempt::new(&self.free_name(fresh.began_ms), sources);
-        self.make_room(&attempt, meter);
+        let mut attempt = Attempt::new(&self.free_name(fresh.began_ms), sources);
+        attempt.manifest.full = self.is_full;
+        self.make_room(&mut attempt, meter);
         self.inner_lock = Some(create_and_lock(&attempt.dir)?);
         Ok(attempt)
     }
 
     /// Deletes what earlier runs have left behind. A failure must not prevent the new backup.
-    fn make_room(&mut self, attempt: &Attempt, meter: &Meter) {
-        if let Err(why) = self.rotate(attempt, meter) {
+    fn make_room(&mut self, attempt: &mut Attempt, meter: &Meter) {
+        if let Err(why) = self.rotate(attempt, &BackupChecker::default(), meter) {
             meter.say(&format!("warning: {why}"));
         }
     }
@@ -211,10 +202,12 @@ impl Destination {
     fn catalog(&self, manifest: &Manifest) -> Result<Catalog> {
         let mut catalog = Catalog::of_folder(&self.dir)?;
         catalog.backups.retain(|backup| {
-            let was_forming = backup.identity.is_none() && !backup.has_values;
-            let is_own =
-                backup.cluster == manifest.cluster && (backup.identity == manifest.identity || was_forming);
-            is_own && backup_folder::lock(&backup.path).is_ok()
+            let Manifest {
+                cluster, identity, ..
+            } = &backup.manifest;
+            let was_forming = identity.is_none() && !backup.has_values();
+            let is_own = *cluster == manifest.cluster && (*identity == manifest.identity || was_forming);
+            is_own && !backup.is_in_use()
         });
         Ok(catalog)
     }
@@ -242,12 +235,6 @@ impl Destination {
         }
         path
     }
-}
-
-/// Reads all of `backup`, and returns whether it is intact.
-fn verify(backup: &mut Backup) -> bool {
-    backup.on_verified(verify_all(&backup.path).map(drop));
-    backup.usable
 }
 
 /// Pruning the outer backup would delete the inner one.
@@ -279,7 +266,7 @@ fn check_may_replace(dir: &Path, earlier: &Manifest, fresh: &Manifest) -> Result
         bail!("{dir} is already a {kind} backup; name a new folder");
     }
     if earlier.state() == State::Damaged {
-        bail!("{dir} is a backup that has lost files, which today's data cannot replace; name a new folder");
+        bail!("{dir} is a damaged backup, which today's data cannot replace; name a new folder");
     }
     Ok(())
 }

@@ -29,17 +29,19 @@ pub struct Order {
 }
 
 impl Order {
+    /// Returns whether the member `name` is a home of `partition` in any of the rings.
+    pub fn is_home(&self, name: &str, partition: Partition) -> bool {
+        let mut rings = self.in_use.iter().chain([&self.target]);
+        rings.any(|ring| ring.is_home_of(NodeId::from_name(name), partition, self.n))
+    }
+
     /// Sorts the `members` into the order in which to read `partition` from them.
     pub fn sort(&self, partition: Partition, members: &mut [String]) {
         let list = self.target.partition_preference_list(partition, self.n);
         members.sort_by_key(|name| {
             let node = NodeId::from_name(name);
             let remains = list.homes().contains(&node);
-            let is_home = remains
-                || self
-                    .in_use
-                    .iter()
-                    .any(|ring| ring.is_home_of(node, partition, self.n));
+            let is_home = self.is_home(name, partition);
 
             // In a bucket with a lower `n_val`, later homes are the fallbacks of earlier ones.
             let place_from_back = list.nodes().iter().rev().position(|listed| *listed == node);

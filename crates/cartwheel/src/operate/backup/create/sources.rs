@@ -10,6 +10,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::RingVersion;
 use cartwheel_node::ClusterReport;
+use cartwheel_store::{BackupPage, Erasures};
 use tokio::runtime::Runtime;
 
 use super::meter::Meter;
@@ -37,6 +38,8 @@ pub struct Sources {
     pub errors: BTreeMap<String, String>,
     /// The merged states of the members that responded.
     pub cluster: Cluster,
+    /// The latest that any of them knows.
+    pub erasures: Erasures,
     report: ClusterReport,
     found_ms: u64,
 }
@@ -57,6 +60,8 @@ impl Sources {
             unfinished: true,
             redundancy: Some(self.redundancy()),
             lost_partitions: self.report.lost_partitions.as_ref().map_or(0, Vec::len),
+            full: false,
+            erased_ms: self.erasures.values().copied().max().unwrap_or(0),
             members: names.map(|name| (name.clone(), Member::default())).collect(),
         }
     }
@@ -205,6 +210,7 @@ impl<'a> Finder<'a> {
 
         self.known = available.values().map(|source| source.client.clone()).collect();
         Ok(Sources {
+            erasures: erasures_of(available.values()),
             available,
             errors,
             cluster,
@@ -235,6 +241,16 @@ impl<'a> Finder<'a> {
         }
         self.runtime.block_on(Source::connect(member.client(entry)?))
     }
+}
+
+fn erasures_of<'a>(sources: impl Iterator<Item = &'a Source>) -> Erasures {
+    let headers = sources.filter_map(|source| BackupPage::decode(&source.header));
+    let mut latest = Erasures::new();
+    for (partition, time_ms) in headers.flat_map(|header| header.erasures()) {
+        let known = latest.entry(partition).or_default();
+        *known = time_ms.max(*known);
+    }
+    latest
 }
 
 /// Returns the name of a member, or its ID if it has never started.

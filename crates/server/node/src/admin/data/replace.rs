@@ -9,10 +9,11 @@
 //! overwritten at 150 gets `old` back. One that was last overwritten at 50 or at 300 keeps its value.
 //!
 //! An interrupted request can leave a write on a node that then stays down, where a repeated one cannot see it.
-//! Both writes must count as one when that node returns. So each key gets a single write, whose dots or request ID
+//! Both writes must count as one when that node returns. So the dots or the request ID of each write
 //! depend only on the line and on the state that it replaces.
 
 mod keep_both;
+pub mod marks;
 mod plain;
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,7 @@ use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::datatype::{DataType, Kind, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Expiry, Policy, Siblings, Value, Version};
+use cartwheel_core::version::{Context, Expiry, Policy, Siblings, Value, Version};
 use cartwheel_core::{Answer, ClientOp, WriteOptions};
 use cartwheel_riak::datatype::edit::{self, Unreachable};
 use cartwheel_riak::datatype::kind_of;
@@ -90,6 +91,8 @@ pub(crate) enum Write {
     /// The first versions of a missing key.
     Create(Siblings),
     Replace(Box<ClientOp>),
+    /// Brings a deleted data type back beside its later updates. The next plan for the key undoes those.
+    Revive(Siblings),
 }
 
 /// One line of a request.
@@ -127,7 +130,9 @@ impl Replacement<'_> {
         {
             return self.plan_to_keep_both(&file, &held);
         }
-        if self.is_same(&held, &wanted) {
+        // Updates since a delete can add up to the same value, to which a later undo would add the file's.
+        let awaits_revival = has_data_type(&wanted) && matches!(self.revival(&file), Ok(Some(_)));
+        if !awaits_revival && self.is_same(&held, &wanted) {
             let is_from_file = self.request.plain || state.is_same_set(&file);
             if is_from_file || self.is_same(&held, file.versions()) {
                 return (ReplaceOutcome::Unchanged, None);
@@ -155,12 +160,11 @@ impl Replacement<'_> {
 
         // A sibling from between the export and the window is a good write, which must stay.
         let since_us = self.request.window.map_or(0, |window| window.since_us);
-        let earlier = self
-            .held
-            .siblings
-            .versions()
-            .iter()
-            .filter(|version| version.written_at.0 < since_us);
+        let is_kept_copy = |version: &Version| {
+            version.past.is_empty() && !has_data_type(file.versions()) && contains(file.versions(), version)
+        };
+        let stored = self.held.siblings.versions().iter();
+        let earlier = stored.filter(|version| version.written_at.0 < since_us && !is_kept_copy(version));
         let policy = self.props.policy;
         file.merge(&Siblings::from_versions(earlier.cloned().collect()), policy)
             .visible(policy)
@@ -168,9 +172,6 @@ impl Replacement<'_> {
 
     /// Returns whether clients already see exactly the `wanted` values.
     fn is_same(&self, held: &[Version], wanted: &[Version]) -> bool {
-        let all_within =
-            |some: &[Version], others: &[Version]| some.iter().all(|version| contains(others, version));
-
         // Clients see a delete that is concurrent with a value as a sibling.
         let stored = self.held.siblings.versions();
         let has_new_delete = !wanted.is_empty()
@@ -178,7 +179,7 @@ impl Replacement<'_> {
             && held.iter().all(|version| matches!(version.value, Value::Data(_)))
             && stored.iter().any(|version| self.is_delete_in_window(version));
 
-        held.len() == wanted.len() && all_within(held, wanted) && all_within(wanted, held) && !has_new_delete
+        are_same_values(held, wanted) && !has_new_delete
     }
 
     fn is_delete_in_window(&self, version: &Version) -> bool {
@@ -213,9 +214,9 @@ impl Replacement<'_> {
             [] => return Err("it was deleted before the window, and written again within it".into()),
             [version] if let Value::DataType(value) = &version.value => {
                 let op = self.update(version, value, held).map_err(|why| why.to_string())?;
-                // A later run that keeps both must recognize this write, or it would add the counters again.
-                match self.revived(file)?.filter(|_| held.is_empty()) {
-                    Some(revived) => Some(merge(revived)),
+                match self.revival(file)? {
+                    Some(revived) if held.is_empty() => Some(merge(revived)),
+                    Some(revived) => return Ok(Write::Revive(revived)),
                     None => op,
                 }
             }
@@ -235,7 +236,9 @@ impl Replacement<'_> {
         let op = match op {
             Some(op) => op,
             None => {
-                let siblings = self.with_dots(state)?.undeleted(&self.held.context());
+                let siblings = self
+                    .with_dots(state)?
+                    .undeleted(&self.context_with_copies_of(file));
                 merge(self.with_default_expiry(&siblings, held))
             }
         };
@@ -249,21 +252,26 @@ impl Replacement<'_> {
         if self.props.policy != Policy::KeepSiblings && self.request.window.is_some() {
             return None;
         }
-        // With these dots in its history, a later run that keeps both knows that the key has had the file's values.
-        let mut context = self.held.context();
-        if self.request.window.is_some()
-            && let Ok(siblings) = self.as_siblings(file)
-        {
-            siblings
-                .versions()
-                .iter()
-                .for_each(|version| context.0.insert(version.dot));
-        }
         Some(ClientOp::Put {
-            context,
+            context: self.context_with_copies_of(file),
             value: wanted.value.clone(),
             options: self.options(wanted, held),
         })
+    }
+
+    /// With these dots in its history, a later run that keeps both knows that the key has had the file's values.
+    fn context_with_copies_of(&self, file: &Siblings) -> Context {
+        let mut context = self.held.context();
+        if self.request.window.is_some()
+            && !has_data_type(file.versions())
+            && let Ok(copies) = self.as_siblings(file)
+        {
+            copies
+                .versions()
+                .iter()
+                .for_each(|copy| context.0.insert(copy.dot));
+        }
+        context
     }
 
     /// Returns `None` if it takes a merge.
@@ -378,6 +386,17 @@ pub fn shown(answer: Answer) -> Vec<Version> {
         .filter(|version| version.value != Value::Tombstone)
         .cloned()
         .collect()
+}
+
+/// Returns whether a client sees the same values in `held` as in `file`.
+pub fn shows_values_of(held: &Answer, file: &Siblings) -> bool {
+    are_same_values(&shown(held.clone()), &values_of(file))
+}
+
+fn are_same_values(ours: &[Version], theirs: &[Version]) -> bool {
+    let all_within =
+        |some: &[Version], others: &[Version]| some.iter().all(|version| contains(others, version));
+    ours.len() == theirs.len() && all_within(ours, theirs) && all_within(theirs, ours)
 }
 
 /// Returns whether one of `versions` has the same value and expiry as `version`.

@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{CALLS_MAX, gets_of, no_type};
+use crate::admin::data::replace::marks::marked;
+use crate::admin::data::replace::shows_values_of;
 use crate::admin::data::{ImportOutcome, ImportRequest, KeyLine};
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
@@ -76,7 +78,15 @@ impl ClientConnection {
             if let Some(of_earlier_lines) = merges.get(&incoming.key) {
                 held = after_merge(&held, of_earlier_lines, policy);
             }
-            let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
+            let (outcome, state) = match target.decide(&incoming.state, (&held, homes), deletes) {
+                (Outcome::Undeleted, Some(state)) => {
+                    (Outcome::Undeleted, Some(marked(&state, &held.siblings)))
+                }
+                (Outcome::Outdated, state) if shows_values_of(&held, &incoming.state) => {
+                    (Outcome::Unchanged, state)
+                }
+                decided => decided,
+            };
             if let Some(state) = state {
                 merges
                     .entry(&incoming.key)
@@ -145,6 +155,7 @@ impl ClientConnection {
         lines: &[KeyLine],
     ) -> Result<(Vec<Incoming>, Option<String>), AdminError> {
         let mut all: Vec<Incoming> = Vec::new();
+        let mut known = BTreeMap::new();
         for line in lines {
             let (key, state) = match line.decode() {
                 Ok(decoded) => decoded,
@@ -153,10 +164,10 @@ impl ClientConnection {
 
             // Ask the server task only once for each bucket.
             let bucket = Bucket::of(&key);
-            let props = match all.iter().rfind(|earlier| bucket.contains(&earlier.key)) {
-                Some(earlier) => earlier.props,
-                None => match self.api.props_of(&Owner::Bucket(bucket)).await? {
-                    Some(found) => found.effective_props,
+            let props = match known.get(&bucket) {
+                Some(props) => *props,
+                None => match self.api.props_of(&Owner::Bucket(bucket.clone())).await? {
+                    Some(found) => *known.entry(bucket).or_insert(found.effective_props),
                     None => return Ok((all, Some(no_type(key.bucket_type())))),
                 },
             };

@@ -18,6 +18,21 @@ use super::{CALLS_MAX, ClientConnection};
 use crate::admin::data::replace::{ReplaceOutcome, ReplaceRequest, Replacement, Write};
 use crate::admin::error::{AdminError, AdminErrorKind};
 
+struct Progress {
+    outcome: ReplaceOutcome,
+    /// Whether the key needs another write.
+    is_unfinished: bool,
+}
+
+impl Progress {
+    fn failed(why: String) -> Self {
+        Self {
+            outcome: ReplaceOutcome::Failed(why),
+            is_unfinished: false,
+        }
+    }
+}
+
 impl ClientConnection {
     pub(super) async fn replace(&self, request: &ReplaceRequest) -> Result<Vec<ReplaceOutcome>, AdminError> {
         let (mut incoming, mut refusal) = self.decode_lines(&request.lines).await?;
@@ -33,27 +48,44 @@ impl ClientConnection {
         }
 
         self.reserve_page().await?;
-        let mut outcomes = Vec::new();
-        let mut count = CALLS_MAX;
-        while outcomes.len() < incoming.len() {
-            let rest = &incoming[outcomes.len()..];
-            let done = self
-                .replace_batch(request, &rest[..count.min(rest.len())])
-                .await?;
-            count = CALLS_MAX.min(2 * done.len());
-            outcomes.extend(done);
-        }
+        let steps = self.replace_all(request, &Vec::from_iter(&incoming)).await?;
+        let revived = Vec::from_iter((0..steps.len()).filter(|index| steps[*index].is_unfinished));
+        let lines = Vec::from_iter(revived.iter().map(|index| &incoming[*index]));
 
+        let mut outcomes = Vec::from_iter(steps.into_iter().map(|step| step.outcome));
+        for (index, step) in revived.into_iter().zip(self.replace_all(request, &lines).await?) {
+            if step.outcome != ReplaceOutcome::Unchanged {
+                outcomes[index] = step.outcome;
+            }
+        }
         outcomes.extend(refusal.map(ReplaceOutcome::Refused));
         Ok(outcomes)
     }
 
-    /// Returns the outcomes for the first keys, as many as have their stored values fit in a page.
+    async fn replace_all(
+        &self,
+        request: &ReplaceRequest,
+        lines: &[&Incoming],
+    ) -> Result<Vec<Progress>, AdminError> {
+        let mut steps = Vec::new();
+        let mut count = CALLS_MAX;
+        while steps.len() < lines.len() {
+            let rest = &lines[steps.len()..];
+            let done = self
+                .replace_batch(request, &rest[..count.min(rest.len())])
+                .await?;
+            count = CALLS_MAX.min(2 * done.len());
+            steps.extend(done);
+        }
+        Ok(steps)
+    }
+
+    /// Takes one step for the first keys, as many as have their stored values fit in a page.
     async fn replace_batch(
         &self,
         request: &ReplaceRequest,
-        batch: &[Incoming],
-    ) -> Result<Vec<ReplaceOutcome>, AdminError> {
+        batch: &[&Incoming],
+    ) -> Result<Vec<Progress>, AdminError> {
         let keys: Vec<_> = batch.iter().map(|line| line.key.clone()).collect();
         let targets = self.wait_for_targets(&keys).await?;
         let homes = Vec::from_iter(targets.iter().map(Target::reachable_homes));
@@ -71,7 +103,11 @@ impl ClientConnection {
                 props: &line.props,
                 now,
             };
-            let (mut outcome, write) = replacement.plan();
+            let (outcome, write) = replacement.plan();
+            let mut progress = Progress {
+                outcome,
+                is_unfinished: matches!(write, Some(Write::Revive(_))) && !request.dry_run,
+            };
 
             let id = request_id(line, held);
             // An absent home may have an attempt of an earlier import. Nobody has counted those, but the time will do.
@@ -85,14 +121,14 @@ impl ClientConnection {
                     if request.plain
                         && let Some((setting, max)) = target.exceeded_limit(&siblings) =>
                 {
-                    outcome = ReplaceOutcome::Failed(format!("the value is too large: {setting} is {max}"));
+                    progress = Progress::failed(format!("the value is too large: {setting} is {max}"));
                 }
                 Some(op) if !request.dry_run => {
                     writes.push((outcomes.len(), Step::new(id, &line.key, op, None)));
                 }
                 _ => {}
             }
-            outcomes.push(outcome);
+            outcomes.push(progress);
         }
 
         let (indices, steps): (Vec<usize>, Vec<Step>) = writes.into_iter().unzip();
@@ -101,7 +137,7 @@ impl ClientConnection {
                 Ok(_) => {}
                 // A retry cannot succeed, so give up on this line alone.
                 Err(error) if error.kind == AdminErrorKind::Invalid => {
-                    outcomes[index] = ReplaceOutcome::Failed(error.message);
+                    outcomes[index] = Progress::failed(error.message);
                 }
                 Err(error) => return Err(error),
             }
@@ -123,6 +159,10 @@ fn operation(write: Write, id: RequestId, attempt: u32, target: &Target) -> Clie
     let mut op = match write {
         Write::Create(state) => ClientOp::Merge {
             siblings: target.recreate(&state),
+            options: WriteOptions::default(),
+        },
+        Write::Revive(siblings) => ClientOp::Merge {
+            siblings,
             options: WriteOptions::default(),
         },
         Write::Replace(op) => *op,

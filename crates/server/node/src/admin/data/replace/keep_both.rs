@@ -1,14 +1,14 @@
 //! A rollback that overwrites nothing. A key that has a value gets the file's as a sibling, and a data type is merged.
 //!
-//! What it adds has dots that a repeated rollback derives again, so nothing is added twice, even if clients have
+//! What it adds has dots or [marks] that a repeated rollback derives again, so nothing is added twice, even if clients have
 //! written to the key in between.
 
 use cartwheel_core::ClientOp;
-use cartwheel_core::datatype::{DataType, FieldOp, FieldValue, FlagOp, Map, MapOp, Op, State};
+use cartwheel_core::datatype::{DataType, FieldOp, FieldValue, FlagOp, Map, MapOp, Mutation, Op, State};
 use cartwheel_core::version::{Policy, Siblings, Value, Version};
 use cartwheel_riak::datatype::edit::{self, Unreachable};
 
-use super::{ReplaceOutcome, Replacement, Write, contains, has_data_type, merge, plain, values_of};
+use super::{ReplaceOutcome, Replacement, Write, contains, has_data_type, marks, merge, plain, values_of};
 
 impl Replacement<'_> {
     /// `held` are the values that clients see now.
@@ -61,24 +61,25 @@ impl Replacement<'_> {
         current: &DataType,
         old: &DataType,
     ) -> Result<Option<ClientOp>, String> {
-        if let Some(revived) = self.revived(file)? {
-            let history = self.held.context().0;
-            let is_known = revived
-                .versions()
-                .iter()
-                .all(|version| history.contains(version.dot));
-            return Ok((!is_known).then(|| merge(revived)));
+        let stored = self.held.siblings.versions();
+        if stored.iter().any(|version| self.is_delete_in_window(version)) {
+            return Ok(self.revival(file)?.map(merge));
         }
 
         let window = self.request.window;
         let is_later =
             |version: &Version| window.is_some_and(|window| version.written_at.0 > window.until_us);
-        let stored = self.held.siblings.versions();
         if stored
             .iter()
             .any(|version| version.value == Value::Tombstone && is_later(version))
         {
             return Err("it was deleted after the window".into());
+        }
+
+        let seed = self.seed();
+        let mark = marks::mark(&[seed as u64, (seed >> 64) as u64]);
+        if self.held.context().0.contains(mark) {
+            return Ok(None);
         }
 
         // The key was not deleted, so it still has the file's counts, and can only lack elements and fields.
@@ -98,11 +99,28 @@ impl Replacement<'_> {
             }
             (op, _) => op,
         };
-        Ok((!edit::is_empty(&op)).then(|| ClientOp::Update {
-            op,
-            context: None,
-            options: self.options(held, std::slice::from_ref(held)),
-        }))
+        if edit::is_empty(&op) {
+            return Ok(None);
+        }
+
+        let mut lacking = DataType::new(old.kind());
+        lacking
+            .apply(&Mutation { op, context: None }, held.dot, held.request)
+            .map_err(|why| why.to_string())?;
+        let addition = Siblings::from_versions(vec![Version {
+            value: Value::DataType(lacking.into()),
+            ..held.clone()
+        }]);
+        // What the key lacks depends on its state, so the dot must too.
+        let addition =
+            plain::with_own_dots(&addition, seed ^ self.held.siblings.digest().0, held.written_at)?;
+        Ok(Some(merge(marks::with_marks(&addition, &[mark]))))
+    }
+
+    /// Identifies the file's values and the accident. The next one may be undone from the same backup.
+    fn seed(&self) -> u128 {
+        let since_us = self.request.window.map_or(0, |window| window.since_us);
+        self.fingerprint ^ (u128::from(since_us) << 64)
     }
 
     /// Returns the plain values of `file` as versions that are concurrent with all others.
@@ -110,22 +128,27 @@ impl Replacement<'_> {
         let values = values_of(file);
         let written_at = values.iter().map(|version| version.written_at).max();
         let written_at = written_at.filter(|_| !self.request.plain).unwrap_or_default();
-        // The next accident may be undone from the same backup.
-        let since_us = self.request.window.map_or(0, |window| window.since_us);
-        let seed = self.fingerprint ^ (u128::from(since_us) << 64);
-        plain::with_own_dots(&Siblings::from_versions(values), seed, written_at)
+        plain::with_own_dots(&Siblings::from_versions(values), self.seed(), written_at)
     }
 
-    /// Returns the data type in `file` as a version that survives the deletes of the window, if there are any. Their
-    /// tombstones stay beside later updates, so every run derives the same dot.
-    pub(super) fn revived(&self, file: &Siblings) -> Result<Option<Siblings>, String> {
+    /// Returns the data type in `file` as a version that survives the deletes of the window. Returns `None` if there
+    /// are none, or if they have been undone.
+    pub(super) fn revival(&self, file: &Siblings) -> Result<Option<Siblings>, String> {
         let mut deletes = self.held.siblings.versions().to_vec();
         deletes.retain(|version| self.is_delete_in_window(version));
-        if deletes.is_empty() {
+        if deletes.is_empty() || marks::is_revived(&self.held.siblings) {
             return Ok(None);
         }
-        let deleted = Siblings::from_versions(deletes).context();
-        Ok(Some(self.with_dots(file)?.undeleted(&deleted)))
+
+        let deletes = Siblings::from_versions(deletes);
+        let revived = self.with_dots(file)?.undeleted(&deletes.context());
+        // An undo by 0.2.0 has left the same dots, but no mark.
+        let history = self.held.context().0;
+        let is_known = revived
+            .versions()
+            .iter()
+            .all(|version| history.contains(version.dot));
+        Ok((!is_known).then(|| marks::marked(&revived, &deletes)))
     }
 }
 

@@ -70,7 +70,7 @@ impl Key {
 
     fn apply(&mut self, time: u64, write: Option<Write>) {
         match write.expect("a write") {
-            Write::Create(state) => self.state = self.state.merge(&state, self.policy),
+            Write::Create(state) | Write::Revive(state) => self.state = self.state.merge(&state, self.policy),
             Write::Replace(op) => match *op {
                 ClientOp::Put { context, value, .. } => self.put(time, value, context),
                 ClientOp::Merge { siblings, .. } => self.state = self.state.merge(&siblings, self.policy),

@@ -1,4 +1,4 @@
-//! Exports keys by reading each partition in the order of the disk from a majority of its homes. That costs the
+//! Scans keys by reading each partition in the order of the disk from a majority of its homes. That costs the
 //! same however the keys are divided into buckets, and much less than a get for each.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +12,11 @@ use cartwheel_node::backups::PageRequest;
 use cartwheel_store::BackupPage;
 use tokio::sync::mpsc;
 
-use super::Export;
+use super::Scan;
 use super::plan::Plan;
 use crate::common::client::Client;
 use crate::common::source::{Source, tokens_of};
+use crate::common::survey::NodeSurvey;
 
 /// How often reading may fail without progress before the export lists the remaining keys instead.
 const ATTEMPTS_MAX: usize = 3;
@@ -27,14 +28,17 @@ enum Trouble {
     ClusterChanged,
 }
 
-impl Export {
-    /// Exports the keys of these bucket `types`, and returns whether it got to the end. If not, it has written
+impl Scan<'_> {
+    /// Reads the keys of these bucket `types`, and returns whether it got to the end. If not, it has written
     /// those up to `self.written_until`.
-    pub(super) async fn read_ranges(
+    pub async fn read_ranges(
         &mut self,
-        mut members: BTreeMap<NodeId, Client>,
+        client: &Client,
+        nodes: &[NodeSurvey],
         types: &BTreeSet<Vec<u8>>,
     ) -> Result<bool> {
+        let reachable = |node: &NodeSurvey| Some((NodeId::from_name(&node.name), node.client(client).ok()?));
+        let mut members = BTreeMap::from_iter(nodes.iter().filter_map(reachable));
         let mut attempts = 0;
         while attempts < ATTEMPTS_MAX {
             let Some(plan) = Plan::new(&members).await else {
@@ -79,7 +83,7 @@ impl Export {
             cluster: plan.cluster.clone(),
             defaults: plan.defaults,
             types: types.clone(),
-            format: self.file.format,
+            format: self.sink.format(),
             now: plan.now,
         };
         let mut chunk = Chunk::default();
@@ -94,7 +98,7 @@ impl Export {
                             return Ok(Err(Trouble::Failed(homes[index])));
                         };
                         cursors[index] = Cursor::at(page);
-                        self.show_progress(
+                        self.sink.show_progress(
                             chunk.keys(),
                             &format!("partition {} of {}", number + 1, ring.partitions()),
                         );
@@ -125,8 +129,7 @@ impl Export {
             .filter(|later| plan.is_confirmed_by(later));
         if later.is_some() {
             for (key, lines) in chunk.take_sorted() {
-                self.file.write_bytes(&lines)?;
-                self.count(key.bucket_type(), key.bucket());
+                self.sink.add_encoded(&key, &lines)?;
             }
             self.written_until = chunk.last_key.clone();
         }
