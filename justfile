@@ -58,10 +58,10 @@ mutants *options:
 reach *options:
     ci/sim/reach.py {{options}}
 
-# Fuzz a decoder: hello, peer_frames, link, message, http, pb, cluster or security_file. Needs `cargo install cargo-fuzz`.
+# Fuzz a decoder: one of the names in fuzz/fuzz_targets. Needs `cargo install cargo-fuzz`.
 [group("check")]
 fuzz-bytes target="message" seconds="60":
-    cd fuzz && cargo fuzz run --sanitizer none {{target}} -- -max_total_time={{seconds}}
+    cd fuzz && cargo fuzz run --sanitizer none {{target}} -- -max_total_time={{seconds}} -rss_limit_mb=1024
 
 # Simulate the cart scenario, and the same with last-write-wins.
 [group("simulate")]

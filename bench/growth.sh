@@ -82,9 +82,9 @@ measure() { # measure STORE WORK
 
 measure_backup() { # measure_backup STORE
   echo 5 >"/proc/$node/clear_refs"
-  "$cartwheel" cluster backup copy >/dev/null
+  "$cartwheel" backup create "$dir/copy" >/dev/null
   awk -v store="$1" '$1 == "VmHWM:" { print store, "backup-memory-MiB", $2 / 1024 }' "/proc/$node/status" >>"$dir/results"
-  rm -r "$dir/backups/copy"
+  rm -r "$dir/copy"
 }
 
 for records in 100000 1000000; do

@@ -12,7 +12,8 @@ class Scale:
     map_sizes: tuple[int, ...]
     expiry_counts: tuple[int, ...]
     node_counts: tuple[int, ...]
-    backup_key_counts: tuple[int, ...]
+    backup_key_counts: tuple[int, int]
+    pruned_backups: int
     changes: int
     # Stop after this long, even if fewer than `changes` have completed.
     change_seconds_max: float
@@ -39,6 +40,7 @@ FULL = Scale(
     expiry_counts=(10_000, 100_000),
     node_counts=(100, 1_000),
     backup_key_counts=(30_000, 300_000),
+    pruned_backups=300,
     changes=2_000,
     change_seconds_max=20,
     rest_seconds=2,
@@ -60,7 +62,8 @@ QUICK = Scale(
     map_sizes=(10, 100),
     expiry_counts=(100, 1_000),
     node_counts=(100, 100),
-    backup_key_counts=(1_000,),
+    backup_key_counts=(200, 2_000),
+    pruned_backups=20,
     changes=20,
     change_seconds_max=2,
     rest_seconds=0.2,

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the shipped backup job for many nights, on five real nodes under load, with one event in each night.
+"""Runs the shipped backup job once a night, on five real nodes under load, with one event in each night.
 
 Every usable backup must have all writes that were acknowledged before it began, and no kept one may change. In the
 end, the cluster is restored from each that remains, and from one of each kind, and must then have exactly the values
@@ -67,7 +67,7 @@ class Nights:
         self.load = Load(cluster)
         wait_until("all keys are written", lambda: len(self.load.versions_at(time.time())) == KEYS)
 
-        # The size that docs/operate/backup.md advises.
+        # No more than docs/operate/backup.md advises.
         cluster.command("backup", "create", cluster.root / "first")
         self.backup_bytes = disk_usage(cluster.root / "first")
         self.volume.mkdir()

@@ -35,24 +35,25 @@ def check_hardening(node: Machine) -> None:
         assert float(exposure) <= EXPOSURE_MAX, report
 
 
-def fire_backup_timer(operator: Machine, expected_backups: int) -> None:
-    """Makes the unchanged timer believe that it has missed a night."""
+def fire_backup_timer(operator: Machine) -> None:
+    """Makes the unchanged timer believe that it has missed a run."""
+    count = "cartwheel backup list /var/lib/cartwheel-backup | grep -c ' complete$' || true"
+    is_idle = "[ $(systemctl show --value -p ActiveState cartwheel-backup) != activating ]"
+    operator.run("systemctl stop cartwheel-backup.timer")
+    operator.wait_for(is_idle)
+    before = operator.run(f"{{ {count}; }} 2>/dev/null").strip()
     operator.run("""
-        systemctl stop cartwheel-backup.timer
         touch -d '2 days ago' /var/lib/systemd/timers/stamp-cartwheel-backup.timer
         systemctl start cartwheel-backup.timer
     """)
-    count = "cartwheel backup list /var/lib/cartwheel-backup | grep -c ' complete$'"
-    operator.wait_for(f"[ $({count}) = {expected_backups} ]")
-    operator.wait_for("[ $(systemctl show --value -p ActiveState cartwheel-backup) = inactive ]")
+    operator.wait_for(f"[ $({count}) -gt {before} ]")
+    operator.wait_for(is_idle)
     print("the backup timer has fired", flush=True)
 
 
 def check_failed_backup(operator: Machine) -> None:
-    """Follows the runbook once the job has used up its starts."""
     operator.run("mv /etc/cartwheel/backup.key backup.key")
-    for _ in range(7):
-        assert operator.call("timeout 60 systemctl restart cartwheel-backup")[0] != 0
+    assert operator.call("timeout 60 systemctl restart cartwheel-backup")[0] != 0
     assert "backup.key" in operator.run("journalctl -u cartwheel-backup -p err")
 
     operator.run("mv backup.key /etc/cartwheel")
@@ -125,10 +126,10 @@ def follow_manual(machines: dict[str, Machine]) -> None:
     check_hardening(machines["n1"])
 
     follow(operator, "users.md", "Add an application's user", before=LOGIN)
-    fire_backup_timer(operator, expected_backups=1)
+    fire_backup_timer(operator)
+    operator.run("cd /var/lib/cartwheel-backup; ln -s $(ls | tail -1) NAME")
     operator.run(f"{LOGIN}; cartwheel put carts alice spoiled")
-    newest = "ln -s /var/lib/cartwheel-backup/* /var/lib/cartwheel-backup/NAME"
-    follow(operator, "backup.md", "Restore a whole cluster", before=newest)
+    follow(operator, "backup.md", "Restore a whole cluster")
     wait_until_healthy(operator)
     follow(operator, "upgrades.md", "Steps", before=LOGIN)
 
@@ -141,7 +142,7 @@ def follow_manual(machines: dict[str, Machine]) -> None:
     for name in ("n1", "n3", "n4"):
         machines[name].wait_for("journalctl -u cartwheel | grep 'new content is used.*certificates for clients'")
     operator.run("cmp carts/backup/backup.pem /etc/cartwheel/backup.pem")
-    fire_backup_timer(operator, expected_backups=2)
+    fire_backup_timer(operator)
     check_failed_backup(operator)
 
     check_reload(machines["n4"])

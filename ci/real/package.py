@@ -16,7 +16,6 @@ cluster = "carts"
 node = "n1"
 n = 1
 data = "/var/lib/cartwheel/data"
-backups = "/var/lib/cartwheel/backups"
 http = "127.0.0.1:8098"
 https = "127.0.0.1:8443"
 peer = "127.0.0.1:8099"
@@ -93,11 +92,11 @@ def check_certificates(node: Machine) -> None:
 
 
 def check_files_of_root(node: Machine) -> None:
-    node.run("cartwheel put carts alice milk; cartwheel cluster backup monday; systemctl stop cartwheel")
+    node.run("cartwheel put carts alice milk; systemctl stop cartwheel")
     assert_refused(node, "timeout 60 cartwheel serve /etc/cartwheel/node.toml", "belongs to the user cartwheel")
     assert node.run("find /var/lib/cartwheel -user root") == ""
 
-    for path in node.run("find /var/lib/cartwheel/{data,backups} -maxdepth 2").split():
+    for path in node.run("find /var/lib/cartwheel/data -maxdepth 2").split():
         node.run(f"chown root {path}")
         for check in (CHECK, f"{AS_USER} {CHECK}"):
             assert_refused(node, check, path, "chown")
@@ -148,7 +147,7 @@ def check_removal(node: Machine) -> None:
 
     node.run("install -D /dev/null /var/lib/cartwheel-backup/kept; apt-get purge -y cartwheel")
     assert node.run("find /etc/systemd -name 'cartwheel*'") == ""
-    node.run(f"ls /var/lib/cartwheel-backup/kept /var/lib/cartwheel/backups/monday /etc/cartwheel/node.key; {INSTALL}")
+    node.run(f"ls /var/lib/cartwheel-backup/kept /etc/cartwheel/node.key; {INSTALL}")
     start(node)
     assert node.run("cartwheel get carts alice").strip() == "milk"
     print("a removal keeps the units enabled, and a purge keeps the data", flush=True)

@@ -62,3 +62,15 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="CartwheelBackupOverdue",alertstate="firing"})
         eval_time: 3d
         exp_samples: [{ labels: '{instance="other"}', value: 1 }, { labels: '{instance="was-down"}', value: 1 }]
+  # A frequent job is overdue soon, a few backups by hand raise no expectation, and a nightly job has its 36 hours.
+  - interval: 5m
+    input_series:
+      - series: 'cartwheel_cluster_backup_timestamp_seconds{cluster_name="a",instance="stopped"}'
+        values: 0+300x564 169200x12
+      - { series: 'cartwheel_cluster_backup_timestamp_seconds{cluster_name="b",instance="runs"}', values: 0+300x576 }
+      - series: 'cartwheel_cluster_backup_timestamp_seconds{cluster_name="c",instance="by-hand"}'
+        values: 1x300 90000+300x5 91500x270
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelBackupOverdue",alertstate="firing"})
+        eval_time: 2d
+        exp_samples: [{ labels: '{instance="stopped"}', value: 1 }]

@@ -93,7 +93,7 @@ pub async fn run(client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
             return why;
         }
         let keys = Vec::from_iter(targets.iter().map(Target::to_string)).join(", ");
-        anyhow!("{why}. No index finds a deleted key, so then name these with --key: {keys}")
+        anyhow!("{why}. No index finds a deleted key, so then name these with --also: {keys}")
     })?;
 
     let keys = Vec::from_iter(targets.iter().zip(remainders));

@@ -1,6 +1,7 @@
 //! Tests the commands that need no cluster, with the built binary.
 
 mod bench;
+mod corpus;
 mod empty_folder;
 mod experiments;
 mod failed_writes;

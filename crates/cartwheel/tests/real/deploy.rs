@@ -80,13 +80,8 @@ fn nodes_write_only_to_the_folder_of_their_service() {
         (read(&deploy("systemd/node.toml")), "/var/lib/cartwheel/"),
     ] {
         let file: toml::Table = text.parse().expect("valid");
-        for key in ["data", "backups"] {
-            let path = file.get(key).and_then(toml::Value::as_str).unwrap_or_default();
-            assert!(
-                path.starts_with(writable),
-                "{key} = {path:?} is not below {writable}"
-            );
-        }
+        let path = file["data"].as_str().expect("a path");
+        assert!(path.starts_with(writable), "{path:?} is not below {writable}");
     }
 }
 

@@ -130,6 +130,6 @@ fn a_doubtful_export_keeps_the_good_file_that_it_replaces() {
     assert!(
         run(node, &["import", &file], 0)
             .1
-            .contains("the export may lack keys: n3 did not report")
+            .contains("the file may lack keys: n3 did not report")
     );
 }

@@ -369,3 +369,40 @@ fn a_cluster_is_secure_from_its_first_start_and_notices_expiring_users() {
         "{error}"
     );
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_backup_is_restored_onto_another_machine_without_an_edit() {
+    let original = crate::cluster::Cluster::of_size(1, |_| "partitions = 8".to_owned());
+    let dir = &original.dir;
+    let node = format!("--node http://{}", original.http(0));
+    run_in(dir.path(), &format!("put carts alice milk {node}"), 0);
+    run_in(dir.path(), &format!("backup create job --keep 1 {node}"), 0);
+
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let host = format!("127.{high}.{low}.8");
+    let too_many = run_in(dir.path(), "init new a.example b.example --from-backup job", 2);
+    assert!(too_many.contains("the backup has 1 member"), "{too_many}");
+    let steps = run_in(dir.path(), &format!("init new {host} --from-backup job"), 0);
+
+    let folder = format!("new/nodes/{host}");
+    let backup = steps
+        .split(' ')
+        .find(|word| word.starts_with("job/") && word.ends_with('/'));
+    let (_, restore) = steps.split_once("-- cartwheel ").expect("a step");
+    let restore = restore.lines().next().expect("a line");
+    let restore = restore
+        .replace("/var/lib/cartwheel/to-restore", backup.expect("a step copies it"))
+        .replace("/etc/cartwheel", &folder);
+    let mut command = cartwheel();
+    command.current_dir(dir.path()).env("CARTWHEEL_SET_DATA", "data");
+    output_of(command.args(restore.split(' ')), 0);
+
+    let _node = start_node(dir, &folder, &host);
+    let mut shell = crate::cluster::command("sh");
+    shell
+        .current_dir(dir.path())
+        .env("cartwheel", cartwheel().get_program());
+    shell.args(["-c", ". new/login.sh; \"$cartwheel\" get carts alice"]);
+    assert_eq!(output_of(&mut shell, 0).trim(), "milk");
+}

@@ -162,7 +162,7 @@ fn one_erasure_covers_several_buckets_and_an_index() {
         node,
         &[
             "erase",
-            "--key",
+            "--also",
             "people/users",
             "ann",
             "--index",

@@ -2,6 +2,7 @@
 //! because they must be optimized, and the command's own crate is not.
 
 pub mod distinct;
+pub mod fuzzing;
 pub mod input;
 pub mod json;
 pub mod merge;

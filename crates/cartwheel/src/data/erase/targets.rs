@@ -20,7 +20,7 @@ pub struct Args {
     #[arg(value_name = "KEY", value_parser = name())]
     keys: Vec<UserBytes>,
     /// Also erase this key of another bucket (can be repeated).
-    #[arg(long = "key", num_args = 2, value_names = ["BUCKET", "KEY"], value_parser = name())]
+    #[arg(long = "also", num_args = 2, value_names = ["BUCKET", "KEY"], value_parser = name())]
     other_keys: Vec<UserBytes>,
     /// Also erase the keys that an index has for a term, as in `--index orders customer_bin alice` (can be repeated).
     #[arg(long, num_args = 3, value_names = ["BUCKET", "INDEX", "TERM"], value_parser = name())]
@@ -65,7 +65,7 @@ impl Args {
         }
         ensure!(
             !targets.is_empty(),
-            "nothing was erased, because no key was found; if an earlier run has deleted the keys, name them with --key"
+            "nothing was erased, because no key was found; if an earlier run has deleted the keys, name them with --also"
         );
         check_no_namesakes(client, &unknown, &targets).await?;
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Creates data.tar.gz, backup.tar.gz and, if the release can, export.jsonl and folders.tar.gz in a folder. Run
+# Creates data.tar.gz and, if the release can, backup.tar.gz, export.jsonl and folders.tar.gz in a folder. Run
 # it with the binary of that release:
 #
 #     unshare -rn faketime --exclude-monotonic -m -f -2y ./make.sh /path/to/cartwheel 2
@@ -122,11 +122,14 @@ if has_leases; then
     for request in $(seq 1001 1520); do increment 'busy?w=1' "$request" 0; done
 fi
 sleep 3
-"$cartwheel" cluster backup old --node http://127.0.0.1:8001
+# Up to 0.2.0, a node makes backups of itself.
+if "$cartwheel" cluster backup --help >/dev/null 2>&1; then
+    "$cartwheel" cluster backup old --node http://127.0.0.1:8001
+    tar -C n1/backups -Sc old | gzip -9 >"$here/backup.tar.gz"
+fi
 kill -s $signal $n1
 wait $n1 || true
 tar -C n1 -Sc data | gzip -9 >"$here/data.tar.gz"
-tar -C n1/backups -Sc old | gzip -9 >"$here/backup.tar.gz"
 
 # Writes what `backup create` leaves of three members with N = 3: `complete`, `killed` and `member-down`. From
 # 0.2.0 on, also `nightly`, whose second backup shares files with its first.

@@ -203,6 +203,29 @@ fn the_text_format_has_the_escapes_of_postgresql_and_mysql() {
 }
 
 #[test]
+fn mysql_keeps_a_carriage_return_and_its_quotes_are_never_guessed() {
+    const COLUMNS: &str = "--key-column id --columns id,t";
+    let tabs = read("1\tone\\\ntwo\n2\tcr\r\n", &format!("{COLUMNS} --format mysql"));
+    assert_eq!(tabs.unwrap().column("t"), ["one\ntwo", "cr\r"]);
+
+    let commas = "1,\"one\\\ntwo\"\n2,\"q\\\"uote\"\n";
+    let options = format!("{COLUMNS} --format mysql --delimiter ,");
+    assert!(read(commas, &options).unwrap_err().contains("--quote"));
+    let quoted = read(commas, &format!("{options} --quote \""));
+    assert_eq!(quoted.unwrap().column("t"), ["one\ntwo", "q\"uote"]);
+}
+
+#[test]
+fn text_after_the_end_of_a_copy_block_is_refused() {
+    let why = read(
+        "1\ta\n\\.\n\n2\tb\n",
+        "--key-column id --columns id,t --format text",
+    )
+    .unwrap_err();
+    assert!(why.contains("\\."), "{why}");
+}
+
+#[test]
 fn a_quoted_cell_is_never_null() {
     let read = read("u,id,t\n\"a,\",1,\"\"\n,2,\n", "--key-column id --null=").unwrap();
     assert_eq!(json!(read.column("t")), json!(["", null]));

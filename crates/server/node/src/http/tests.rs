@@ -1,8 +1,5 @@
 //! Tests of how connections end.
 
-use std::fs;
-use std::process::Command;
-
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Version, VersionVector};
@@ -13,7 +10,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 use crate::clients::pace::STEP_BYTES;
-use crate::http::half_closed::RESPONSE_TIME_MAX;
 use crate::security::in_process::{Node, connection};
 use crate::telemetry::Operation;
 use crate::util::connection_limiter::ConnectionLimiter;

@@ -1,5 +1,4 @@
-use std::fs::{self, Metadata};
-use std::os::unix::fs::MetadataExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
@@ -16,7 +15,7 @@ use crate::database::contains;
 use crate::database::record::encode_with_checksum;
 use crate::lifecycle::open::Store;
 use crate::lifecycle::rebuild::{self, RebuildReport};
-use crate::testing::{self, identity, new_store, open};
+use crate::testing::{self, identity, new_store};
 
 const PARTITIONS: u32 = 8;
 const KEYS: u64 = 1_000;
@@ -463,4 +462,10 @@ fn reading_a_damaged_block_fences_the_store() {
     let engine = &opened.engine;
     let found = (0..KEYS).find(|n| engine.read(&key(*n)).is_err());
     assert!(found.is_some() && engine.is_damaged() && engine.is_fenced());
+}
+
+fn file_names(dir: &TempDir) -> Vec<String> {
+    let entries = fs::read_dir(dir.path()).expect("a directory");
+    let names = entries.map(|entry| entry.expect("an entry").file_name());
+    names.map(|name| name.to_string_lossy().into_owned()).collect()
 }

@@ -44,6 +44,17 @@ fn no_type_is_rounded() {
 }
 
 #[test]
+fn a_type_that_is_not_on_the_list_is_refused_unless_its_column_is_left_out() {
+    let path = Path::new("tests/parquet/json_rows/unlisted.parquet");
+    let why = rows(path, 1_000).unwrap_err();
+    assert!(why.contains("tensor") && why.contains("arrow.bool8"), "{why}");
+
+    let mut others = JsonRows::new(File::open(path).unwrap(), 1_000, &|name| name != "tensor").unwrap();
+    let row = String::from_utf8(others.next_row().unwrap().unwrap().into()).unwrap();
+    assert_eq!(row, r#"{"id":7,"day":"PT86400S"}"#);
+}
+
+#[test]
 fn a_row_beyond_the_limit_is_refused() {
     let why = rows(Path::new("tests/parquet/json_rows/nested.parquet"), 50).unwrap_err();
     assert!(why.contains("the limit is 50 bytes"), "{why}");

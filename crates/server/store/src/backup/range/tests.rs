@@ -18,7 +18,7 @@ const KEYS: u64 = 6_000;
 type Records = BTreeMap<Vec<u8>, Vec<u8>>;
 
 fn disk_key(number: u64) -> Vec<u8> {
-    cartwheel_wire::encode_key(&Key::typed(b"default", b"b", &number.to_le_bytes()))
+    cartwheel_wire::encode_key(&Key::typed(b"default", b"b", &number.to_le_bytes())).to_vec()
 }
 
 fn write(records: &mut Records, number: u64, turn: u64, bytes: usize) {

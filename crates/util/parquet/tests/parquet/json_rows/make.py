@@ -31,3 +31,10 @@ types = {
 }
 pq.write_table(pa.table(types), "types.parquet")
 pq.write_table(pa.table({"local": types["local"]}), "int96.parquet", use_deprecated_int96_timestamps=True)
+
+unlisted = {
+    "id": [7],
+    "day": pa.array([86_400], pa.duration("s")),
+    "tensor": pa.ExtensionArray.from_storage(pa.bool8(), pa.array([1], pa.int8())),
+}
+pq.write_table(pa.table(unlisted), "unlisted.parquet")
