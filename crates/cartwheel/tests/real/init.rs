@@ -373,7 +373,7 @@ fn a_cluster_is_secure_from_its_first_start_and_notices_expiring_users() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_backup_is_restored_onto_another_machine_without_an_edit() {
-    let original = crate::cluster::Cluster::of_size(1, |_| "partitions = 8".to_owned());
+    let original = crate::cluster::Cluster::of_size(1, |_| String::new());
     let dir = &original.dir;
     let node = format!("--node http://{}", original.http(0));
     run_in(dir.path(), &format!("put carts alice milk {node}"), 0);

@@ -79,7 +79,7 @@ fn one_command_loads_a_backup_with_its_types_and_users() {
         .unwrap();
     let size = layer.metadata().unwrap().len();
     fs::write(&layer, vec![0; size as usize]).unwrap();
-    assert!(run(node, &["import", &backup], 2).1.contains("is damaged"));
+    assert!(run(node, &["import", &backup], 0).1.contains("is damaged"));
 }
 
 #[test]

@@ -211,6 +211,7 @@ fn after_a_ring_change_new_homes_share_the_files_of_former_ones() {
             0,
         );
     }
-    cluster.start();
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.nodes.iter_mut().for_each(Node::wait_until_ready);
     assert_eq!(contents(&cluster.nodes[1]), expected);
 }

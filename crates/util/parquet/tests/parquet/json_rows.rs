@@ -46,12 +46,13 @@ fn no_type_is_rounded() {
 #[test]
 fn a_type_that_is_not_on_the_list_is_refused_unless_its_column_is_left_out() {
     let path = Path::new("tests/parquet/json_rows/unlisted.parquet");
-    let why = rows(path, 1_000).unwrap_err();
-    assert!(why.contains("tensor") && why.contains("arrow.bool8"), "{why}");
-
-    let mut others = JsonRows::new(File::open(path).unwrap(), 1_000, &|name| name != "tensor").unwrap();
-    let row = String::from_utf8(others.next_row().unwrap().unwrap().into()).unwrap();
-    assert_eq!(row, r#"{"id":7,"day":"PT86400S"}"#);
+    let open = |left_out: &[&str]| JsonRows::new(File::open(path).unwrap(), 1_000, &|name| !left_out.contains(&name));
+    for (left_out, refused) in [("tensor", "`day` has the type Duration"), ("day", "arrow.bool8")] {
+        let why = open(&[left_out]).err().unwrap();
+        assert!(why.contains(refused), "{why}");
+    }
+    let row = open(&["day", "tensor"]).unwrap().next_row().unwrap().unwrap();
+    assert_eq!(row, br#"{"id":7}"#);
 }
 
 #[test]
