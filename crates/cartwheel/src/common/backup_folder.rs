@@ -134,6 +134,20 @@ pub fn node_backups(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(folders)
 }
 
+/// Fails if `dir`, which has no manifest, has members that `backup create` has written.
+pub fn check_no_members(dir: &Path) -> Result<()> {
+    if subfolders(dir)?
+        .iter()
+        .any(|member| member.join("layers").is_dir())
+    {
+        bail!(
+            "{} has lost its {MANIFEST}, so it may lack members too",
+            dir.display()
+        );
+    }
+    Ok(())
+}
+
 fn is_node_backup(dir: &Path) -> bool {
     dir.join("identity").exists() || dir.join("engine").exists()
 }

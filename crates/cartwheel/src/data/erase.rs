@@ -126,13 +126,11 @@ async fn erase_deleted(client: &Client, members: &[NodeSurvey], targets: &[Targe
     copies(client, members).await?;
 
     let mut remainders = Vec::new();
-    let mut partitions = BTreeSet::new();
     for target in targets {
         let report = wait_until_deleted(client, target).await?;
         remainders.push(Remainder::of(&report));
-        partitions.insert(report.partition);
     }
-    let leaves_new_backups = tell_backups(client, members, partitions).await?;
+    let leaves_new_backups = tell_backups(client, members).await?;
 
     for compaction in compact_members(client, members).await {
         if let Some(why) = compaction.error {
@@ -164,12 +162,10 @@ async fn erase_deleted(client: &Client, members: &[NodeSurvey], targets: &[Targe
     })
 }
 
-/// Makes the next backup drop the replaced values in `partitions`. Returns whether any member can tell it so.
-async fn tell_backups(client: &Client, members: &[NodeSurvey], partitions: BTreeSet<u32>) -> Result<bool> {
-    let request = to_json(&ErasedRequest {
-        partitions: partitions.into_iter().collect(),
-        time_ms: now_ms(),
-    });
+/// Makes the next backup drop all replaced values, as the compaction does: an index no longer finds a customer's deleted
+/// keys. Returns whether any member can tell it so.
+async fn tell_backups(client: &Client, members: &[NodeSurvey]) -> Result<bool> {
+    let request = to_json(&ErasedRequest { time_ms: now_ms() });
     let tell = async |node: Client| {
         let response = node
             .send(Method::POST, "/cartwheel/backups/erased", request.clone())

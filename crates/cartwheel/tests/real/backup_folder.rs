@@ -48,7 +48,8 @@ fn interrupt_backup(cluster: &Cluster, dir: &str) {
 
 fn edit_manifest(dir: &str, edit: impl FnOnce(&mut Value)) {
     let path = format!("{dir}/backup.json");
-    let mut manifest = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    manifest.as_object_mut().unwrap().remove("checksum");
     edit(&mut manifest);
     fs::write(path, manifest.to_string()).unwrap();
 }

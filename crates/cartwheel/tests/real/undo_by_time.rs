@@ -215,3 +215,29 @@ fn after_a_ring_change_new_homes_share_the_files_of_former_ones() {
     cluster.nodes.iter_mut().for_each(Node::wait_until_ready);
     assert_eq!(contents(&cluster.nodes[1]), expected);
 }
+
+#[test]
+fn a_changed_or_lost_manifest_is_damage() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    let dir = path_in(&cluster, "backups");
+    write(&cluster, "k", "v");
+    run_job(node, &dir);
+    let newest = run_job(node, &dir)["path"].as_str().unwrap().to_owned();
+    let manifest = format!("{newest}/backup.json");
+
+    let assert_is_skipped = |why: &str| {
+        assert!(run(node, &["backup", "verify", &newest], 1).1.contains(why));
+        let (value, said) = run(
+            node,
+            &["get", "orders", "k", "--from-backup", &dir, "--before", "now"],
+            0,
+        );
+        assert!(value.trim() == "v" && said.contains(why), "{said}");
+    };
+    let text = fs::read_to_string(&manifest).unwrap();
+    fs::write(&manifest, text.replace("\"began_ms\": 1", "\"began_ms\": 3")).unwrap();
+    assert_is_skipped("is damaged");
+    fs::remove_file(&manifest).unwrap();
+    assert_is_skipped("has lost its backup.json");
+}

@@ -49,7 +49,6 @@ pub use crate::database::LARGE_RECORD_BYTES;
 pub use backup::BackupError;
 pub use backup::check::{BackupChecker, FileId, Reads, UnreadFile};
 pub use backup::download::{Download, DownloadError, EarlierBackup, RangePlan, VerifiedDownload};
-pub use backup::notes::Erasures;
 pub use backup::restore::RestoreError;
 pub use backup::verify::{BackupEntry, BackupRange, VerifiedBackup};
 pub use database::{DiskUsage, LOG_FILTER};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail};
 use cartwheel_cli::output::{print_progress, shell_path};
 
-use super::{MANIFEST, Manifest, State, is_node_backup, subfolders};
+use super::{MANIFEST, Manifest, State, check_no_members, is_node_backup, subfolders};
 use crate::common::duration::date;
 
 /// Returns whether `dir` contains backups from `backup create`, and is not one itself.
@@ -44,7 +44,11 @@ pub fn last_before(dir: &Path, time_us: u64) -> Result<PathBuf> {
         .into_iter()
         .filter(|folder| !folder.ends_with("lost+found"))
     {
-        match Manifest::read(&folder) {
+        let read = Manifest::read(&folder).and_then(|found| match found {
+            None => check_no_members(&folder).map(|()| None),
+            found => Ok(found),
+        });
+        match read {
             Ok(Some(manifest)) if manifest.state() == State::Usable => usable.push((folder, manifest)),
             Ok(_) => {}
             Err(why) => print_progress(&format!("cartwheel: warning: skipping a backup: {why}")),

@@ -11,6 +11,7 @@ use cartwheel_cli::output::{counted, shell_path};
 use cartwheel_core::Quorum;
 use cartwheel_store::{BackupChecker, Reads, Store, VerifiedBackup, replace_file, size_of_tree};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use super::{Redundancy, member_folder};
 use crate::common::duration::{date, now_ms};
@@ -18,9 +19,9 @@ use crate::common::duration::{date, now_ms};
 pub const MANIFEST: &str = "backup.json";
 /// In format 1, each member has an engine instead of layers. In format 2, the layers do not list their leaves.
 pub const FORMAT: u32 = 3;
+const CHECKSUM: &str = "checksum";
 
-/// How long after it began an unfinished backup can be resumed. With nightly backups, a retry in the same
-/// night continues the attempt, whereas the next night's run starts afresh.
+/// How long after it began an unfinished backup can be resumed. It is short enough for a nightly job to start afresh.
 const RESUME_WINDOW: Duration = Duration::from_hours(12);
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -113,6 +114,17 @@ pub fn is_recent(began_ms: u64) -> bool {
         .is_some_and(|age| Duration::from_millis(age) < RESUME_WINDOW)
 }
 
+fn checksum(other_fields: &Value) -> u32 {
+    crc32c::crc32c(other_fields.to_string().as_bytes())
+}
+
+/// Before format 3, there is none.
+fn has_right_checksum(manifest: &[u8]) -> bool {
+    let mut json: Map<String, Value> = serde_json::from_slice(manifest).unwrap_or_default();
+    json.remove(CHECKSUM)
+        .is_none_or(|stated| stated == checksum(&json.into()))
+}
+
 impl Manifest {
     /// Reads the manifest of `dir`, but no other file. Returns `None` if there is none.
     pub fn read(dir: &Path) -> Result<Option<Self>> {
@@ -128,7 +140,7 @@ impl Manifest {
         let mut manifest: Self = serde_json::from_slice(&bytes)
             .map_err(|error| anyhow!("{} is damaged, or from a later release: {error}", path.display()))?;
         let has_members = !manifest.members.is_empty() && !manifest.members.contains_key("");
-        if !(1..=FORMAT).contains(&manifest.cartwheel_backup) || !has_members {
+        if !(1..=FORMAT).contains(&manifest.cartwheel_backup) || !has_members || !has_right_checksum(&bytes) {
             bail!("{} is damaged, or from a later release", path.display());
         }
 
@@ -178,7 +190,9 @@ impl Manifest {
 
     pub fn write(&self, dir: &Path) -> Result<()> {
         let path = dir.join(MANIFEST);
-        let text = serde_json::to_string_pretty(self).expect("a manifest serializes to JSON") + "\n";
+        let mut json = serde_json::to_value(self).expect("a manifest serializes to JSON");
+        json[CHECKSUM] = checksum(&json).into();
+        let text = format!("{json:#}\n");
         replace_file(&path, text.as_bytes()).map_err(|error| cannot_write(&path, &error))
     }
 

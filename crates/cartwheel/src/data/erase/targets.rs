@@ -89,22 +89,19 @@ impl Args {
         let mut targets = Vec::new();
         for [bucket, index, term] in self.index.as_chunks().0 {
             let bucket = self.names.find_bucket(client, bucket).await?;
-            let [index_part, term_part] = [index, term].map(|name| percent_encode(&name.0, NON_ALPHANUMERIC));
-            let path = format!(
-                "{}/index/{index_part}/{term_part}",
-                bucket_path(&bucket.bucket_type, &bucket.name)
-            );
-            let response = client.send_empty(Method::GET, &path).await?;
-            if !response.status().is_success() {
-                return Err(client.failure_of_riak(&response));
-            }
-
-            let IndexResult { keys } = client.decode(&response)?;
+            let keys = query(client, &bucket, index, term).await?;
             if keys.is_empty() {
-                warn(&format!(
+                let lacks = format!(
                     "no key in {} has the term {term} in the index {index}",
                     bucket.in_words()
-                ));
+                );
+                for other in namesakes(client, &bucket).await? {
+                    ensure!(
+                        query(client, &other, index, term).await?.is_empty(),
+                        "nothing was erased: {lacks}, but one in {other} does; if you mean that bucket, name it so"
+                    );
+                }
+                warn(&lacks);
             }
             targets.extend(keys.into_iter().map(|key| Target {
                 bucket: bucket.clone(),
@@ -115,23 +112,42 @@ impl Args {
     }
 }
 
+async fn query(client: &Client, bucket: &Bucket, index: &UserBytes, term: &UserBytes) -> Result<Vec<String>> {
+    let [index, term] = [index, term].map(|name| percent_encode(&name.0, NON_ALPHANUMERIC));
+    let path = format!(
+        "{}/index/{index}/{term}",
+        bucket_path(&bucket.bucket_type, &bucket.name)
+    );
+    let response = client.send_empty(Method::GET, &path).await?;
+    if !response.status().is_success() {
+        return Err(client.failure_of_riak(&response));
+    }
+    Ok(client.decode::<IndexResult>(&response)?.keys)
+}
+
+/// Returns the buckets of other types that have the name of `bucket`.
+async fn namesakes(client: &Client, bucket: &Bucket) -> Result<Vec<Bucket>> {
+    let active = client
+        .props()
+        .await?
+        .into_iter()
+        .filter(|line| line.active == Some(true));
+    let types = active
+        .map(|line| line.bucket_type)
+        .chain([UserBytes::default_type()]);
+    let others = types.filter(|bucket_type| *bucket_type != bucket.bucket_type);
+    Ok(Vec::from_iter(others.map(|bucket_type| Bucket {
+        bucket_type,
+        name: bucket.name.clone(),
+    })))
+}
+
 /// Fails if a key that does not exist has a namesake in a bucket of another type, which the user probably means.
 async fn check_no_namesakes(client: &Client, unknown: &[Target], targets: &[Target]) -> Result<()> {
-    if unknown.is_empty() {
-        return Ok(());
-    }
-    let props = client.props().await?;
-    let active = props.into_iter().filter(|line| line.active == Some(true));
-    for bucket_type in active
-        .map(|line| line.bucket_type)
-        .chain([UserBytes::default_type()])
-    {
-        for key in unknown {
+    for key in unknown {
+        for bucket in namesakes(client, &key.bucket).await? {
             let namesake = Target {
-                bucket: Bucket {
-                    bucket_type: bucket_type.clone(),
-                    name: key.bucket.name.clone(),
-                },
+                bucket,
                 name: key.name.clone(),
             };
             if !targets.contains(&namesake)

@@ -182,7 +182,7 @@ impl Catalog {
                         path.display()
                     ));
                 }
-                Ok(None) => {}
+                Ok(None) => backup_folder::check_no_members(&path).unwrap_or_else(|why| warn(&why)),
                 Err(why) => {
                     warn(&why);
                     unreadable += 1;

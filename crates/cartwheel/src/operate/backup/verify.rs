@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 use cartwheel_cli::output::{CommandResult, counted, print_line, report_failure, spinner};
 use cartwheel_store::{Store, VerifiedBackup};
 
-use crate::common::backup_folder::{Manifest, member_folder, node_backups};
+use crate::common::backup_folder::{Manifest, check_no_members, member_folder, node_backups};
 
 pub fn run(backup: &Path) -> CommandResult {
     if !backup.is_dir() {
@@ -28,7 +28,7 @@ fn verify_all(dir: &Path) -> Result<()> {
                 Err(why) => bail!("{why}; use another copy of it, or another backup"),
             }
         }
-        return Ok(());
+        return check_no_members(dir);
     };
 
     for (name, member) in manifest

@@ -15,14 +15,17 @@ pub fn find(dir: &Path) -> Result<Vec<PathBuf>> {
     let unreadable = |path: &Path, error| anyhow!("{}: cannot read: {error}", path.display());
     let entries = fs::read_dir(dir).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let mut paths: Vec<PathBuf> = entries.map_err(|error| unreadable(dir, error))?;
-    paths.sort();
+    // Shorter names come first, so that part-2 precedes part-10.
+    paths.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
 
     let mut parts = Vec::new();
     for path in paths {
         let found = path.metadata().map_err(|error| unreadable(&path, error))?;
         let is_marker = matches!(path.file_name().unwrap_or_default().as_bytes(), [b'_' | b'.', ..]);
         if !found.is_dir() {
-            parts.extend((!is_marker && found.len() > 0).then_some(path));
+            // Object stores stand for a folder with an empty file. An empty part is what a failed copy leaves.
+            let is_part = found.len() > 0 || path.extension().is_some_and(|ending| ending == "parquet");
+            parts.extend((!is_marker && is_part).then_some(path));
         } else if column_of(&path).is_some() {
             parts.extend(find(&path)?);
         } else {

@@ -60,6 +60,8 @@ fn escaped(text: &[u8], format: InputFormat) -> (u8, &[u8]) {
         [b't', rest @ ..] => (b'\t', rest),
         [b'v', rest @ ..] => (0x0b, rest),
         [b'0', rest @ ..] if format == InputFormat::Mysql => (0, rest),
+        [b'Z', rest @ ..] if format == InputFormat::Mysql => (0x1a, rest),
+        [other, rest @ ..] if format == InputFormat::Mysql => (*other, rest),
         [b'0'..=b'7', ..] => number(text, 8, 3),
         [b'x', digit, ..] if digit.is_ascii_hexdigit() => number(&text[1..], 16, 2),
         [other, rest @ ..] => (*other, rest),

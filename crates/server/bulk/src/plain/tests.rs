@@ -194,12 +194,15 @@ fn the_text_format_has_the_escapes_of_postgresql_and_mysql() {
     let read = read(file, "--key-column id --columns id,t --format mysql").unwrap();
     assert_eq!(
         json!(read.column("t")),
-        json!(["\\N", null, "a\tb\nc\u{0}1", "\"éq"])
+        json!(["\\N", null, "a\tb\nc\u{0}1", "\"303xa9q"])
     );
     assert_eq!(read.invalid.len(), 1);
 
-    let octal = self::read("1\ta\r\\012\n", "--key-column id --columns id,t --format text");
-    assert_eq!(octal.unwrap().column("t"), ["a\r\n"]);
+    let octal = self::read(
+        "1\ta\r\\012\\303\\xa9\n",
+        "--key-column id --columns id,t --format text",
+    );
+    assert_eq!(octal.unwrap().column("t"), ["a\r\né"]);
 }
 
 #[test]

@@ -42,11 +42,10 @@ pub struct RecordRequest {
     pub age_seconds: u64,
 }
 
-/// `POST backups/erased`, which makes the next backup drop the replaced records of these partitions.
+/// `POST backups/erased`, which makes the next backup drop all replaced records.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ErasedRequest {
-    pub partitions: Vec<u32>,
     /// Milliseconds since the Unix epoch. All members get the same time, so that any of them can tell it.
     pub time_ms: u64,
 }

@@ -61,7 +61,7 @@ impl ClientApi {
     }
 
     pub(super) async fn record_erasure(&self, request: ErasedRequest) -> Result<Response, AdminError> {
-        let record = move |store: &Inspector| store.record_erasure(&request.partitions, request.time_ms);
+        let record = move |store: &Inspector| store.record_erasure(request.time_ms);
         json(&self.on_disk(record).await?)
     }
 

@@ -1,35 +1,13 @@
 //! What a store remembers for backups: when the last one began, and when keys were last erased.
 
-use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
-use std::{fs, io};
 
-use bytes::{Buf, BufMut};
-
-use crate::database::{with_checksum, without_checksum};
 use crate::directory::state_file::StateFile;
 use crate::engine::Engine;
 use crate::error::OpenError;
-use crate::system::file_system::replace;
 
 const BACKED_UP: &str = "cluster-backed-up";
 const ERASED: &str = "erased";
-
-/// The time of the last erasure in each partition that has had one, in milliseconds since the Unix epoch.
-pub type Erasures = BTreeMap<u32, u64>;
-
-pub fn encode_erasures(erasures: &Erasures) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    for (partition, time) in erasures {
-        bytes.put_u32_le(*partition);
-        bytes.put_u64_le(*time);
-    }
-    bytes
-}
-
-pub fn decode_erasures(mut bytes: &[u8]) -> Erasures {
-    std::iter::from_fn(|| Some((bytes.try_get_u32_le().ok()?, bytes.try_get_u64_le().ok()?))).collect()
-}
 
 impl Engine {
     /// Returns when the last usable backup with this node began, in seconds since the Unix epoch.
@@ -50,22 +28,19 @@ impl Engine {
         StateFile::write(&self.path().join(BACKED_UP), "The last backup.", &fields)
     }
 
-    /// A damaged file counts as empty, because every member has the same.
-    pub(super) fn erasures(&self) -> Erasures {
-        let bytes = fs::read(self.path().join(ERASED)).unwrap_or_default();
-        decode_erasures(without_checksum(&bytes).unwrap_or_default())
+    /// Returns the time of the last erasure in milliseconds since the Unix epoch, or 0. A damaged file counts as none,
+    /// because every member has the same.
+    pub(super) fn erased_ms(&self) -> u64 {
+        let file = StateFile::read(&self.path().join(ERASED)).ok().flatten();
+        file.and_then(|file| file.number("time_ms").ok()).unwrap_or(0)
     }
 
-    pub fn record_erasure(&self, partitions: &[u32], time_ms: u64) -> io::Result<()> {
+    pub fn record_erasure(&self, time_ms: u64) -> Result<(), OpenError> {
         let _only_writer = self.saved_cluster.lock();
-        let mut erasures = self.erasures();
-        for partition in partitions {
-            let last = erasures.entry(*partition).or_default();
-            *last = time_ms.max(last.saturating_add(1));
-        }
-        replace(
-            &self.path().join(ERASED),
-            &with_checksum(encode_erasures(&erasures)),
-        )
+        let fields = [(
+            "time_ms",
+            time_ms.max(self.erased_ms().saturating_add(1)).to_string(),
+        )];
+        StateFile::write(&self.path().join(ERASED), "The last erasure.", &fields)
     }
 }

@@ -11,7 +11,6 @@ use std::{fs, io};
 use cartwheel_core::anti_entropy::{Leaf, TreeNode};
 use cartwheel_core::ring::Token;
 
-use super::notes::{Erasures, decode_erasures, encode_erasures};
 use super::question::Question;
 use super::{BackupError, FILES};
 use crate::database::{Gaps, Keyspace, Tokens, token_of};
@@ -25,7 +24,7 @@ const PAGE_BYTES: usize = 1 << 20;
 /// The header's entry that identifies the store and its boot.
 pub const SOURCE: &str = "source";
 pub const COMMITS: &str = "commits";
-/// The header's entry with the [`Erasures`]. A store of 0.2.0 lacks it, and cannot answer a [`Question`].
+/// The header's entry with the time of the last erasure. A store of 0.2.0 lacks it, and cannot answer a [`Question`].
 pub const ERASED: &str = "erased";
 
 impl Page {
@@ -34,9 +33,11 @@ impl Page {
         String::from_utf8(self.get(SOURCE)?.to_vec()).ok()
     }
 
-    /// Returns the erasures in a header.
-    pub fn erasures(&self) -> Erasures {
-        decode_erasures(self.get(ERASED).unwrap_or_default())
+    /// Returns the time of the last erasure in a header, or 0.
+    pub fn erased_ms(&self) -> u64 {
+        self.get(ERASED)
+            .and_then(|time| time.try_into().ok())
+            .map_or(0, u64::from_le_bytes)
     }
 }
 
@@ -48,7 +49,7 @@ impl Engine {
     pub fn backup_header(&self) -> Result<Vec<u8>, BackupError> {
         let mut page = PageWriter::default();
         page.add(SOURCE.as_bytes(), self.backup_source()?.as_bytes());
-        page.add(ERASED.as_bytes(), &encode_erasures(&self.erasures()));
+        page.add(ERASED.as_bytes(), &self.erased_ms().to_le_bytes());
 
         let _unchanged = self.saved_cluster.lock();
         for name in FILES {

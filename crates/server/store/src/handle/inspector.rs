@@ -87,8 +87,8 @@ impl Inspector {
     }
 
     /// Makes the next backup drop the replaced records that it would share in these `partitions`.
-    pub fn record_erasure(&self, partitions: &[u32], time_ms: u64) -> io::Result<()> {
-        self.engine()?.record_erasure(partitions, time_ms)
+    pub fn record_erasure(&self, time_ms: u64) -> io::Result<()> {
+        self.engine()?.record_erasure(time_ms).map_err(io::Error::other)
     }
 
     /// Returns the table files that are being written, or that a merge has replaced. The latter stay, with

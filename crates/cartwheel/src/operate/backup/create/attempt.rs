@@ -217,7 +217,7 @@ impl Attempt {
         let tokens = tokens_of(partition, &sources.cluster.ring);
         let mut names: Vec<String> = self.downloads.keys().cloned().collect();
         order.sort(partition, &mut names);
-        let erased_ms = sources.erasures.get(&partition.0).copied().unwrap_or(0);
+        let erased_ms = sources.erased_ms;
         let partitions = order.target.partitions();
 
         for (name, shared) in names

@@ -10,7 +10,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::RingVersion;
 use cartwheel_node::ClusterReport;
-use cartwheel_store::{BackupPage, Erasures};
+use cartwheel_store::BackupPage;
 use tokio::runtime::Runtime;
 
 use super::meter::Meter;
@@ -38,8 +38,8 @@ pub struct Sources {
     pub errors: BTreeMap<String, String>,
     /// The merged states of the members that responded.
     pub cluster: Cluster,
-    /// The latest that any of them knows.
-    pub erasures: Erasures,
+    /// The time of the last erasure that any of them knows, or 0.
+    pub erased_ms: u64,
     report: ClusterReport,
     found_ms: u64,
 }
@@ -61,7 +61,7 @@ impl Sources {
             redundancy: Some(self.redundancy()),
             lost_partitions: self.report.lost_partitions.as_ref().map_or(0, Vec::len),
             full: false,
-            erased_ms: self.erasures.values().copied().max().unwrap_or(0),
+            erased_ms: self.erased_ms,
             members: names.map(|name| (name.clone(), Member::default())).collect(),
         }
     }
@@ -209,8 +209,11 @@ impl<'a> Finder<'a> {
         }
 
         self.known = available.values().map(|source| source.client.clone()).collect();
+        let headers = available
+            .values()
+            .filter_map(|source| BackupPage::decode(&source.header));
         Ok(Sources {
-            erasures: erasures_of(available.values()),
+            erased_ms: headers.map(|header| header.erased_ms()).max().unwrap_or(0),
             available,
             errors,
             cluster,
@@ -241,16 +244,6 @@ impl<'a> Finder<'a> {
         }
         self.runtime.block_on(Source::connect(member.client(entry)?))
     }
-}
-
-fn erasures_of<'a>(sources: impl Iterator<Item = &'a Source>) -> Erasures {
-    let headers = sources.filter_map(|source| BackupPage::decode(&source.header));
-    let mut latest = Erasures::new();
-    for (partition, time_ms) in headers.flat_map(|header| header.erasures()) {
-        let known = latest.entry(partition).or_default();
-        *known = time_ms.max(*known);
-    }
-    latest
 }
 
 /// Returns the name of a member, or its ID if it has never started.

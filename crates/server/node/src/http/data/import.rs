@@ -79,9 +79,10 @@ impl ClientConnection {
                 held = after_merge(&held, of_earlier_lines, policy);
             }
             let (outcome, state) = match target.decide(&incoming.state, (&held, homes), deletes) {
-                (Outcome::Undeleted, Some(state)) => {
-                    (Outcome::Undeleted, Some(marked(&state, &held.siblings)))
-                }
+                (Outcome::Undeleted, Some(state)) => (
+                    Outcome::Undeleted,
+                    Some(marked(&state, &incoming.state, &held.siblings)),
+                ),
                 (Outcome::Outdated, state) if shows_values_of(&held, &incoming.state) => {
                     (Outcome::Unchanged, state)
                 }

@@ -63,6 +63,16 @@ impl Replacement<'_> {
     ) -> Result<Option<ClientOp>, String> {
         let stored = self.held.siblings.versions();
         if stored.iter().any(|version| self.is_delete_in_window(version)) {
+            let is_from_file = self
+                .held
+                .context()
+                .0
+                .contains(marks::mark_of_file(&self.with_dots(file)?));
+            if marks::is_revived(&self.held.siblings) && !is_from_file {
+                return Err(
+                    "an earlier undo has added another file's value, which may overlap with this one".into(),
+                );
+            }
             return Ok(self.revival(file)?.map(merge));
         }
 
@@ -141,14 +151,15 @@ impl Replacement<'_> {
         }
 
         let deletes = Siblings::from_versions(deletes);
-        let revived = self.with_dots(file)?.undeleted(&deletes.context());
+        let file = self.with_dots(file)?;
+        let revived = file.undeleted(&deletes.context());
         // An undo by 0.2.0 has left the same dots, but no mark.
         let history = self.held.context().0;
         let is_known = revived
             .versions()
             .iter()
             .all(|version| history.contains(version.dot));
-        Ok((!is_known).then(|| marks::marked(&revived, &deletes)))
+        Ok((!is_known).then(|| marks::marked(&revived, &file, &deletes)))
     }
 }
 

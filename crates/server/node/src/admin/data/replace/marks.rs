@@ -35,9 +35,24 @@ pub fn is_revived(held: &Siblings) -> bool {
     marks_of_deletes(held).any(|mark| history.contains(mark))
 }
 
-/// Marks the data types in `revived` as undoing the deletes in `held`.
-pub fn marked(revived: &Siblings, held: &Siblings) -> Siblings {
-    with_marks(revived, &Vec::from_iter(marks_of_deletes(held)))
+/// Returns the mark that tells which `file` has brought a data type back.
+pub fn mark_of_file(file: &Siblings) -> Dot {
+    let numbers =
+        |&Version {
+             dot: Dot { actor, counter },
+             ..
+         }: &Version| [actor.node.0, actor.store.0, actor.boot, actor.sequence, counter];
+    mark(&Vec::from_iter(
+        file.versions().iter().flat_map(numbers).chain([0]),
+    ))
+}
+
+/// Marks the data types in `revived`, which come from `file`, as undoing the deletes in `held`.
+pub fn marked(revived: &Siblings, file: &Siblings, held: &Siblings) -> Siblings {
+    with_marks(
+        revived,
+        &Vec::from_iter(marks_of_deletes(held).chain([mark_of_file(file)])),
+    )
 }
 
 pub fn with_marks(state: &Siblings, marks: &[Dot]) -> Siblings {
