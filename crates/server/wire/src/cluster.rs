@@ -10,12 +10,11 @@ use std::cell::RefCell;
 
 use bytes::Bytes;
 use cartwheel_core::membership::Cluster;
-use prost::Message as _;
 
 use self::memo::Memo;
+use crate::codec;
 use crate::error::{DecodeError, check_limit};
 use crate::limits::CLUSTER_BYTES_MAX;
-use crate::proto;
 
 const MEMO_STATES_MAX: usize = 16;
 /// The largest encoding that is remembered. This bounds the memory that an idle thread keeps.
@@ -47,7 +46,7 @@ pub(crate) fn cluster_bytes(cluster: &Cluster) -> Bytes {
         return bytes;
     }
 
-    let bytes = Bytes::from(proto::Cluster::from(cluster).encode_to_vec());
+    let bytes = Bytes::from(codec::encode(cluster));
     if bytes.len() <= MEMO_STATE_BYTES_MAX {
         ENCODED.with_borrow_mut(|memo| memo.insert(cluster.clone(), bytes.clone()));
     }
@@ -60,7 +59,7 @@ pub fn decode_cluster(bytes: &[u8]) -> Result<Cluster, DecodeError> {
         return Ok(cluster);
     }
 
-    let cluster = Cluster::try_from(proto::Cluster::decode(bytes)?)?;
+    let cluster: Cluster = codec::decode_copying(bytes)?;
     if bytes.len() <= MEMO_STATE_BYTES_MAX {
         DECODED.with_borrow_mut(|memo| memo.insert(bytes.to_vec(), cluster.clone()));
     }

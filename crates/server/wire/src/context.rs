@@ -15,12 +15,11 @@ mod bits;
 mod packed;
 
 use bytes::Bytes;
-use cartwheel_core::version::{Context, VersionVector};
-use prost::Message as _;
+use cartwheel_core::version::Context;
 
+use crate::codec::{self, Layout, Writer};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::CONTEXT_BYTES_MAX;
-use crate::proto;
 
 const PLAIN: u8 = 1;
 const PACKED: u8 = 2;
@@ -39,8 +38,8 @@ pub fn encode_context(context: &Context) -> Bytes {
 
 /// Encodes a context of any length in format 1.
 pub fn encode_plain_context(Context(vector): &Context) -> Bytes {
-    let vector = proto::VersionVector::from(vector);
-    with_header(PLAIN, vector.encoded_len(), |out| vector.encode_raw(out))
+    let bytes = 16 + 40 * vector.entries().len() + size_of_val(vector.receipts().as_slice());
+    with_header(PLAIN, bytes, |out| vector.put_fields(&mut Writer::new(out)))
 }
 
 /// Encodes a context of any length in format 2.
@@ -85,7 +84,7 @@ pub fn decode_context(bytes: &[u8]) -> Result<Context, DecodeError> {
     if format == PACKED {
         return packed::decode(body).map(Context);
     }
-    VersionVector::try_from(proto::VersionVector::decode(body)?).map(Context)
+    codec::decode_copying(body)
 }
 
 fn checksum(format: u8, body: &[u8]) -> u32 {

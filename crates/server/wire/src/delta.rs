@@ -15,17 +15,59 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 use cartwheel_core::datatype::{DataType, Difference};
 use cartwheel_core::version::{Dot, Siblings, Value, Version};
-use prost::Message as _;
 
 pub use self::record::{decode_record_with_delta, encode_record_delta};
 pub use self::stream::{BASES_BYTES_MAX, DeltaPlan, DeltaReader, DeltaWriter};
-use crate::convert::{checked_items, choice, present, required};
+use crate::codec::{self, FIXED, Inline, List, NUMBERS};
 use crate::error::{DecodeError, check_limit};
-use crate::limits::{DEFERRED_REMOVALS_MAX, MESSAGE_BYTES_MAX};
-use crate::proto::{self, large_value};
+use crate::limits::{DEFERRED_REMOVALS_MAX, MESSAGE_BYTES_MAX, SIBLINGS_MAX};
 
 /// The first byte of a delta. No protobuf message or stored record starts with it.
 const MARK: u8 = 0;
+
+struct Delta {
+    rest: Bytes,
+    values: Vec<LargeValue>,
+}
+
+struct LargeValue {
+    dot: Dot,
+    form: ValueForm,
+    /// Where a stream keeps the value's base, and then the value.
+    slot: u64,
+    free_slots: Vec<u64>,
+    shared_requests: Option<Runs>,
+}
+
+enum ValueForm {
+    Whole(Arc<DataType>),
+    Difference(Box<Difference>),
+    SharedIds(Box<SharedIds>),
+}
+
+/// What to copy from a base with this checksum.
+struct Runs {
+    base_checksum: u64,
+    runs: Vec<u32>,
+}
+
+struct SharedIds {
+    rest: DataType,
+    base_checksum: u64,
+    runs: Vec<u32>,
+}
+
+const VALUES: List = List(("large values", SIBLINGS_MAX));
+
+message!(Delta { 1 rest, 2 values as VALUES });
+message!(LargeValue { 1 dot, 2 form as Inline, 4 slot, 5 free_slots as NUMBERS, 7 shared_requests });
+message!(Runs { 1 base_checksum as FIXED, 2 runs as NUMBERS });
+message!(SharedIds { 1 rest, 2 base_checksum as FIXED, 3 runs as NUMBERS });
+choice!(ValueForm, {
+    2 value => Self::Whole(value),
+    3 difference => Self::Difference(difference),
+    6 shared => Self::SharedIds(shared),
+});
 
 pub fn is_delta(bytes: &[u8]) -> bool {
     bytes.first() == Some(&MARK)
@@ -72,54 +114,46 @@ fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Sibli
     })
 }
 
-fn encode_difference(value: &DataType, base: &DataType) -> Option<large_value::Form> {
+fn encode_difference(value: &DataType, base: &DataType) -> Option<ValueForm> {
     let difference = value.difference_from(base)?;
     // The reader would reject a longer list.
     if difference.removed.len() > DEFERRED_REMOVALS_MAX {
         return None;
     }
-    Some(large_value::Form::Difference((&difference).into()))
+    Some(ValueForm::Difference(Box::new(difference)))
 }
 
 /// Decodes a large value. If it is a difference, its base must be among `bases`.
 fn decode_value<'a>(
-    value: proto::LargeValue,
+    value: LargeValue,
     bases: impl IntoIterator<Item = &'a Arc<DataType>>,
 ) -> Result<(Dot, Arc<DataType>), DecodeError> {
-    let dot = required("large_value.dot", value.dot)?;
     let bases: Vec<_> = bases.into_iter().collect();
-    let mut decoded = match choice("large_value.form", value.form)? {
-        large_value::Form::Whole(whole) => whole.try_into()?,
-        large_value::Form::SharedIds(encoded) => {
-            request_ids::decode(encoded, bases.first().ok_or(DecodeError::NoBase)?)?
+    let mut decoded = match value.form {
+        ValueForm::Whole(whole) => Arc::unwrap_or_clone(whole),
+        ValueForm::SharedIds(shared) => {
+            request_ids::decode(&shared, bases.first().ok_or(DecodeError::NoBase)?)?
         }
-        large_value::Form::Difference(difference) => {
-            let difference = Difference::try_from(difference)?;
+        ValueForm::Difference(difference) => {
             let value = bases.iter().find_map(|base| base.with_difference(&difference));
             value.ok_or(DecodeError::NoBase)?
         }
     };
-
     if let Some(shared) = &value.shared_requests {
         decoded = request_log::join(decoded, shared, &bases)?;
     }
-    Ok((dot, Arc::new(decoded)))
+    Ok((value.dot, Arc::new(decoded)))
 }
 
-fn put_delta(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>) {
+fn put_delta(out: &mut impl BufMut, rest: Bytes, values: Vec<LargeValue>) {
     out.put_u8(MARK);
-    proto::Delta {
-        rest,
-        values: Some(values.into_iter().collect()),
-    }
-    .encode_raw(out);
+    out.put_slice(&codec::encode(&Delta { rest, values }));
 }
 
 /// Splits a delta into the two parts that [`put_delta`] was given.
-fn decode_delta(bytes: &Bytes) -> Result<(Bytes, Vec<proto::LargeValue>), DecodeError> {
+fn decode_delta(bytes: &Bytes) -> Result<(Bytes, Vec<LargeValue>), DecodeError> {
     check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
     let after_mark = bytes.slice(bytes.len().min(1)..);
-    let proto::Delta { rest, values } = proto::Delta::decode(after_mark)?;
-    let values = checked_items("large values", present("delta.values", values)?)?;
+    let Delta { rest, values } = codec::decode(&after_mark)?;
     Ok((rest, values))
 }

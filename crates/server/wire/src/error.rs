@@ -3,11 +3,15 @@ use thiserror::Error;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DecodeError {
-    /// The bytes are not a protobuf message, or a known field has the wrong type.
+    /// The bytes are not a protobuf message.
     #[error("malformed: {0}")]
     Malformed(#[from] prost::DecodeError),
     #[error("malformed: a field is longer than its message")]
     Truncated,
+    #[error("malformed: field {tag} has the wrong type")]
+    WrongType { tag: u32 },
+    #[error("malformed: a string is not UTF-8")]
+    NotText,
     #[error("too many {what}: the limit is {max}")]
     TooMany {
         /// What exceeds the limit, including its unit.

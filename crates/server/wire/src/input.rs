@@ -7,19 +7,30 @@ use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{Boot, Change, Config, Input};
-use prost::Message as _;
-use prost::encoding::{fixed64, message, uint64};
+use cartwheel_core::{Boot, ClientOp, ClientRequest, Config, Input};
 
-use crate::convert::stamp::join_dot_and_stamp;
+use crate::codec::{self, ITEMS, Layout, Writer};
 use crate::error::DecodeError;
-use crate::proto::{self, ClientRequest, client_request, input, put, tags};
-use crate::siblings::{plain_value, put_version};
+use crate::layout::record::{VERSION_DATA, plain_value, put_version};
+use crate::layout::storage::put_after_siblings;
 use crate::split_message::SplitMessage;
+
+// The numbers in input.proto of the fields that lead to values.
+const INPUT_CLIENT: u32 = 1;
+const INPUT_PEER: u32 = 2;
+const INPUT_STORAGE: u32 = 3;
+const CLIENT_REQUEST_PUT: u32 = 7;
+const PUT_DATA: u32 = 8;
+const PEER_FROM: u32 = 1;
+const PEER_MESSAGE: u32 = 2;
+const COMPLETION_TICKET: u32 = 1;
+const COMPLETION_READ: u32 = 2;
+const COMPLETION_APPLIED: u32 = 3;
+const STATE_CHANGE_SIBLINGS: u32 = 1;
 
 /// Encodes an input, copying its values. [`put_input`] avoids the copies.
 pub fn encode_input(input: &Input) -> Vec<u8> {
-    proto::Input::from(input).encode_to_vec()
+    codec::encode(input)
 }
 
 /// Appends an input to `out`. For an input from a peer, `message` can be the bytes that it was decoded from,
@@ -30,9 +41,9 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
     if let Some(encoded) = message
         && let Input::Peer { from, message } = input
     {
-        out.put_field(tags::INPUT_PEER, |out| {
-            fixed64::encode(tags::PEER_FROM, &from.0, &mut out.bytes);
-            out.put_field(tags::PEER_MESSAGE, |out| {
+        out.put_field(INPUT_PEER, |out| {
+            Writer::new(&mut out.bytes).number(PEER_FROM, *from);
+            out.put_field(PEER_MESSAGE, |out| {
                 out.put_encoded(encoded, values_of(message));
             });
         });
@@ -43,32 +54,42 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
         Input::Storage(StorageCompletion::Read {
             ticket,
             result: Ok(siblings),
-        }) => out.put_field(tags::INPUT_STORAGE, |out| {
-            uint64::encode(tags::COMPLETION_TICKET, &ticket.0, &mut out.bytes);
-            out.put_field(tags::COMPLETION_READ, |out| {
+        }) => out.put_field(INPUT_STORAGE, |out| {
+            Writer::new(&mut out.bytes).number(COMPLETION_TICKET, *ticket);
+            out.put_field(COMPLETION_READ, |out| {
                 put_siblings(out, siblings, Source::Store);
             });
         }),
         Input::Storage(StorageCompletion::Applied {
             ticket,
             result: Ok(Ok(change)),
-        }) => out.put_field(tags::INPUT_STORAGE, |out| {
-            uint64::encode(tags::COMPLETION_TICKET, &ticket.0, &mut out.bytes);
-            out.put_field(tags::COMPLETION_APPLIED, |out| put_change(out, change));
+        }) => out.put_field(INPUT_STORAGE, |out| {
+            Writer::new(&mut out.bytes).number(COMPLETION_TICKET, *ticket);
+            out.put_field(COMPLETION_APPLIED, |out| {
+                out.put_field(STATE_CHANGE_SIBLINGS, |out| {
+                    put_siblings(out, &change.siblings, Source::Update)
+                });
+                put_after_siblings(&mut Writer::new(&mut out.bytes), change);
+            });
         }),
-        _ => put_converted(out, input.into()),
-    }
-}
-
-fn put_change(out: &mut SplitMessage, change: &Change) {
-    out.put_field(tags::STATE_CHANGE_SIBLINGS, |out| {
-        put_siblings(out, &change.siblings, Source::Update);
-    });
-    if let Some(dot) = &join_dot_and_stamp(change.dot, change.stamp) {
-        message::encode(tags::STATE_CHANGE_DOT, &proto::Dot::from(dot), &mut out.bytes);
-    }
-    for home in &change.new_hints {
-        fixed64::encode(tags::STATE_CHANGE_NEW_HINTS, &home.0, &mut out.bytes);
+        Input::Client(ClientRequest {
+            op: ClientOp::Put {
+                value: Value::Data(data),
+                ..
+            },
+            ..
+        }) => {
+            let mut first = Writer::new(&mut out.bytes);
+            first.omits_value_of_put = true;
+            input.put_fields(&mut first);
+            // Protobuf merges repeated occurrences of a message, so this completes the put.
+            out.put_field(INPUT_CLIENT, |out| {
+                out.put_field(CLIENT_REQUEST_PUT, |out| {
+                    out.put_value(PUT_DATA, data.clone(), None)
+                });
+            });
+        }
+        _ => input.put_fields(&mut Writer::new(&mut out.bytes)),
     }
 }
 
@@ -80,34 +101,12 @@ enum Source {
 
 fn put_siblings(out: &mut SplitMessage, siblings: &Siblings, source: Source) {
     for version in siblings.versions() {
-        out.put_field(tags::LIST_ITEMS, |out| {
-            put_version(&mut out.bytes, version, None);
+        out.put_field(ITEMS, |out| {
+            put_version(&mut Writer::new(&mut out.bytes), version, false);
             if let Some(data) = plain_value(version) {
                 let stored_as = (source == Source::Store).then_some(version.dot);
-                out.put_value(tags::VERSION_DATA, data.clone(), stored_as);
+                out.put_value(VERSION_DATA, data.clone(), stored_as);
             }
-        });
-    }
-}
-
-/// Appends an input with the generated encoder, except for the plain value of a client's put.
-fn put_converted(out: &mut SplitMessage, mut input: proto::Input) {
-    let data = match &mut input.kind {
-        Some(input::Kind::Client(ClientRequest {
-            op: Some(client_request::Op::Put(put)),
-            ..
-        })) => put.value.take_if(|value| matches!(value, put::Value::Data(_))),
-        _ => None,
-    };
-    input.encode_raw(&mut out.bytes);
-
-    if let Some(put::Value::Data(data)) = data {
-        // Protobuf merges repeated occurrences of a message, so this value completes the put that was written
-        // without it.
-        out.put_field(tags::INPUT_CLIENT, |out| {
-            out.put_field(tags::CLIENT_REQUEST_PUT, |out| {
-                out.put_value(tags::PUT_DATA, data, None);
-            });
         });
     }
 }
@@ -139,25 +138,25 @@ fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
 
 /// Decodes an input. Its values are slices of `bytes`.
 pub fn decode_input(bytes: Bytes) -> Result<Input, DecodeError> {
-    proto::Input::decode(bytes)?.try_into()
+    codec::decode(&bytes)
 }
 
 /// Encodes a configuration, omitting the planted bug ([`flaw`](cartwheel_core::Config::flaw)), which real
 /// nodes never have.
 pub fn encode_config(config: &Config) -> Vec<u8> {
-    proto::Config::from(config).encode_to_vec()
+    codec::encode(config)
 }
 
 /// Decodes a configuration. A setting that the recording release did not have is off, or zero.
 pub fn decode_config(bytes: Bytes) -> Result<Config, DecodeError> {
-    proto::Config::decode(bytes)?.try_into()
+    codec::decode(&bytes)
 }
 
 /// Encodes what the driver found in the store at startup.
 pub fn encode_boot(boot: &Boot) -> Vec<u8> {
-    proto::Boot::from(boot).encode_to_vec()
+    codec::encode(boot)
 }
 
 pub fn decode_boot(bytes: Bytes) -> Result<Boot, DecodeError> {
-    proto::Boot::decode(bytes)?.try_into()
+    codec::decode(&bytes)
 }

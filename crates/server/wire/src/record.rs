@@ -4,17 +4,18 @@ use bytes::Bytes;
 use cartwheel_core::Record;
 use cartwheel_core::datatype::{DataType, FieldValue, Map, State};
 use cartwheel_core::version::Value;
-use prost::Message as _;
 
+use crate::codec::{self, Layout, Writer};
 use crate::error::{DecodeError, EncodeError};
+use crate::layout::record::{put_after_siblings, usual_bytes};
 use crate::limits::{
     DEFERRED_CONTEXTS_MAX, DEFERRED_REMOVALS_MAX, ELEMENTS_MAX, NODES_MAX, RECORD_BYTES_MAX, SIBLINGS_MAX,
     VECTOR_ENTRIES_MAX,
 };
-use crate::proto::{self, tags};
-use crate::siblings::{put_versions, usual_bytes};
 
 const SPARE_BYTES_MAX: usize = 128;
+/// The size of the fields after the siblings.
+const USUAL_REST_BYTES: usize = 56;
 
 /// Encodes a record. The store adds the format byte and checksum.
 ///
@@ -42,11 +43,9 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
     }
     check_limit("nodes", record.hints.len(), NODES_MAX)?;
 
-    let rest = proto::Record::without_siblings(record);
-    let mut bytes = Vec::with_capacity(header.len() + usual_bytes(versions) + rest.encoded_len());
+    let mut bytes = Vec::with_capacity(header.len() + usual_bytes(versions) + USUAL_REST_BYTES);
     bytes.extend_from_slice(header);
-    put_versions(&mut bytes, tags::RECORD_SIBLINGS, versions);
-    rest.encode_raw(&mut bytes);
+    record.put_fields(&mut Writer::new(&mut bytes));
     check_limit("bytes of a record", bytes.len() - header.len(), RECORD_BYTES_MAX)?;
 
     // The store keeps the buffer in memory, and only counts its length.
@@ -61,7 +60,9 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
 /// Returns the number of bytes that follow the siblings in an encoded record. The last sibling's value ends
 /// right before them.
 pub fn bytes_after_siblings(record: &Record) -> usize {
-    proto::Record::without_siblings(record).encoded_len()
+    let mut bytes = Vec::with_capacity(USUAL_REST_BYTES);
+    put_after_siblings(&mut Writer::new(&mut bytes), record);
+    bytes.len()
 }
 
 pub(crate) fn check_clock_and_deferred(value: &DataType) -> Result<(), EncodeError> {
@@ -121,5 +122,5 @@ fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), EncodeE
 /// Decodes a record. Its values are slices of `bytes`.
 pub fn decode_record(bytes: Bytes) -> Result<Record, DecodeError> {
     crate::error::check_limit("bytes of a record", bytes.len(), RECORD_BYTES_MAX)?;
-    proto::Record::decode(bytes)?.try_into()
+    codec::decode(&bytes)
 }

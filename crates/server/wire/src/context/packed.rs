@@ -15,12 +15,13 @@
 //!
 //! With byte-aligned numbers, the longest context of a busy key would not fit in 4 KiB of HTTP headers.
 
+use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Dot, Receipt, VersionVector, WriteHash};
+use cartwheel_core::version::{Actor, Dot, Receipt, VersionVector, WriteHash};
 
 use super::bits::{BitReader, BitWriter, width_of};
 use crate::error::DecodeError;
-use crate::proto;
+use crate::layout::common::check_dot;
 
 /// The smallest usual widths of an entry's boot, sequence and counter. The minimum for the sequence makes
 /// every entry take more than six bytes, so that a short context cannot decode to much memory. It wastes
@@ -116,13 +117,13 @@ pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
             })?;
             let sequence = bits.variable(widths[1])?;
             let counter = bits.variable(widths[2])?;
-            dots.push(Dot::try_from(proto::Dot {
-                node,
-                store,
+            let actor = Actor {
+                node: NodeId(node),
+                store: StoreId(store),
                 boot,
                 sequence,
-                counter,
-            })?);
+            };
+            check_dot(dots.push_mut(Dot { actor, counter }))?;
         }
     }
 

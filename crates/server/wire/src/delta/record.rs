@@ -9,12 +9,11 @@ use cartwheel_core::datatype::DataType;
 use cartwheel_core::version::{Dot, Siblings};
 
 use super::{
-    decode_delta, decode_value, encode_difference, put_delta, request_log, values, with_large_values,
-    without_values,
+    LargeValue, ValueForm, decode_delta, decode_value, encode_difference, put_delta, request_log, values,
+    with_large_values, without_values,
 };
 use crate::error::DecodeError;
 use crate::limits::RECORD_BYTES_MAX;
-use crate::proto::{self, large_value};
 use crate::record::{check_clock_and_deferred, decode_record, encode_record};
 
 /// Encodes `now` as a delta against `before`. Returns `None` if it must be encoded in full, because it has
@@ -45,9 +44,9 @@ pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
         values.push(encode_value(dot, value, &bases));
     }
 
-    let has_difference = values.iter().any(|value| {
-        value.shared_requests.is_some() || matches!(value.form, Some(large_value::Form::Difference(_)))
-    });
+    let has_difference = values
+        .iter()
+        .any(|value| value.shared_requests.is_some() || matches!(value.form, ValueForm::Difference(_)));
     if !has_difference {
         return None;
     }
@@ -67,7 +66,7 @@ fn large_values(state: &Siblings) -> impl Iterator<Item = (Dot, &Arc<DataType>)>
 
 /// Encodes `value` as a difference from one of `bases`, or whole if none is similar enough. Tries the same
 /// version first, and then those of the same actor.
-fn encode_value(dot: Dot, value: &DataType, bases: &Siblings) -> proto::LargeValue {
+fn encode_value(dot: Dot, value: &DataType, bases: &Siblings) -> LargeValue {
     let mut bases: Vec<_> = large_values(bases).collect();
     bases.sort_by_key(|(other, _)| (*other != dot, other.actor != dot.actor));
 
@@ -76,11 +75,12 @@ fn encode_value(dot: Dot, value: &DataType, bases: &Siblings) -> proto::LargeVal
         None => (Cow::Borrowed(value), None),
     };
     let difference = bases.iter().find_map(|(_, base)| encode_difference(&value, base));
-    proto::LargeValue {
-        dot: Some((&dot).into()),
-        form: Some(difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()))),
+    LargeValue {
+        dot,
+        form: difference.unwrap_or_else(|| ValueForm::Whole(Arc::new(value.into_owned()))),
+        slot: 0,
+        free_slots: Vec::new(),
         shared_requests,
-        ..Default::default()
     }
 }
 

@@ -8,8 +8,8 @@
 
 use cartwheel_core::datatype::{Count, Counter, DataType, FieldValue, Map, RecentRequest, State};
 
+use super::SharedIds;
 use crate::error::DecodeError;
-use crate::proto;
 
 /// For a smaller value, it is not worth keeping a base at both ends of a stream.
 const VALUE_BYTES_MIN: u64 = 192;
@@ -78,7 +78,7 @@ fn checksum(ids: &[RecentRequest]) -> u64 {
 
 /// Like [`encode`], but returns `None` for a large value unless the result is less than half the size of its
 /// ordinary difference from `base`.
-pub(super) fn encode_if_smaller(value: &DataType, base: &DataType) -> Option<(proto::SharedIds, u64)> {
+pub(super) fn encode_if_smaller(value: &DataType, base: &DataType) -> Option<(SharedIds, u64)> {
     if !value.is_large() {
         return has_many(value).then(|| encode(value, base));
     }
@@ -97,7 +97,7 @@ pub(super) fn encode_if_smaller(value: &DataType, base: &DataType) -> Option<(pr
 }
 
 /// Encodes `value` without the IDs that `base` has. Also returns the estimated size of the result.
-fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
+fn encode(value: &DataType, base: &DataType) -> (SharedIds, u64) {
     let known = ids_of(base);
     let mut state = value.to_state().into_owned();
     let mut runs = Vec::new();
@@ -123,8 +123,8 @@ fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
         shared_total += shared as u64;
     }
 
-    let encoded = proto::SharedIds {
-        rest: Some((&value.with_state(state)).into()),
+    let encoded = SharedIds {
+        rest: value.with_state(state),
         base_checksum: checksum(&known),
         runs,
     };
@@ -134,13 +134,13 @@ fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
     )
 }
 
-pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataType, DecodeError> {
+pub(super) fn decode(encoded: &SharedIds, base: &DataType) -> Result<DataType, DecodeError> {
     let known = ids_of(base);
     if checksum(&known) != encoded.base_checksum {
         return Err(DecodeError::NoBase);
     }
 
-    let value: DataType = super::required("shared_ids.rest", encoded.rest)?;
+    let value = &encoded.rest;
     let mut state = value.to_state().into_owned();
     let mut runs = encoded
         .runs

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use cartwheel_core::datatype::DataType;
 
+use super::Runs;
 use crate::error::DecodeError;
-use crate::proto;
 
 /// For a shorter log, a delta is not worth its base.
 const LOG_BYTES_MIN: u64 = 512;
@@ -20,15 +20,12 @@ pub(super) fn is_long(value: &DataType) -> bool {
 }
 
 /// Returns `value` without the entries that `base` has, and their runs if there are any.
-pub(super) fn split<'a>(
-    value: &'a DataType,
-    base: &DataType,
-) -> (Cow<'a, DataType>, Option<proto::SharedRequests>) {
+pub(super) fn split<'a>(value: &'a DataType, base: &DataType) -> (Cow<'a, DataType>, Option<Runs>) {
     let (new, runs) = value.request_log().difference_from(base.request_log());
     if runs.is_empty() {
         return (Cow::Borrowed(value), None);
     }
-    let shared = proto::SharedRequests {
+    let shared = Runs {
         base_checksum: base.request_log().checksum(),
         runs: runs.into_flattened(),
     };
@@ -38,7 +35,7 @@ pub(super) fn split<'a>(
 /// Reverses [`split`].
 pub(super) fn join(
     value: DataType,
-    shared: &proto::SharedRequests,
+    shared: &Runs,
     bases: &[&Arc<DataType>],
 ) -> Result<DataType, DecodeError> {
     let mut logs = bases.iter().map(|base| base.request_log());

@@ -18,12 +18,11 @@ use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{
-    Selector, decode_delta, decode_value, encode_difference, has_large_value, is_delta, put_delta,
-    request_ids, request_log, values, with_large_values, without_values,
+    LargeValue, Selector, ValueForm, decode_delta, decode_value, encode_difference, has_large_value,
+    is_delta, put_delta, request_ids, request_log, values, with_large_values, without_values,
 };
 use crate::error::DecodeError;
 use crate::large_cache::LargeCache;
-use crate::proto::{self, large_value};
 use crate::{decode_input, decode_message, encode_input, encode_message, put_message};
 
 /// The memory limit for the slots of a stream, not counting their largest value.
@@ -243,7 +242,7 @@ impl DeltaWriter {
     }
 
     /// Encodes the selected values of `state`, and leaves placeholders in it.
-    fn take_values(&mut self, state: &mut Siblings, is_busy: impl Fn(u64) -> bool) -> Vec<proto::LargeValue> {
+    fn take_values(&mut self, state: &mut Siblings, is_busy: impl Fn(u64) -> bool) -> Vec<LargeValue> {
         let mut encoded = Vec::new();
         for (dot, value) in values(state, self.selector()) {
             let actor = self.actor_of_slot(dot, value, state);
@@ -274,44 +273,37 @@ impl DeltaWriter {
         dot: Dot,
         value: &Arc<DataType>,
         is_busy: impl Fn(u64) -> bool,
-    ) -> proto::LargeValue {
-        let encoded = if let Some((slot, base)) = self.slots.get(&actor) {
+    ) -> LargeValue {
+        let (slot, form, shared_requests) = if let Some((slot, base)) = self.slots.get(&actor) {
             let (rest, shared_requests) = request_log::split(value, base);
             let form = if self.shares_ids
                 && let Some((shared, _)) = request_ids::encode_if_smaller(&rest, base)
             {
-                large_value::Form::SharedIds(shared)
+                ValueForm::SharedIds(Box::new(shared))
             } else {
                 encode_difference(&rest, base)
-                    .unwrap_or_else(|| large_value::Form::Whole(rest.as_ref().into()))
+                    .unwrap_or_else(|| ValueForm::Whole(Arc::new(rest.into_owned())))
             };
-            proto::LargeValue {
-                form: Some(form),
-                slot: *slot,
-                shared_requests,
-                ..Default::default()
-            }
+            (*slot, form, shared_requests)
         } else {
             self.next_slot += 1;
-            proto::LargeValue {
-                form: Some(large_value::Form::Whole(value.as_ref().into())),
-                slot: self.next_slot,
-                ..Default::default()
-            }
+            (self.next_slot, ValueForm::Whole(Arc::clone(value)), None)
         };
 
         let evicted = self
             .slots
-            .insert(actor, (encoded.slot, Arc::clone(value)), slot_bytes(value));
+            .insert(actor, (slot, Arc::clone(value)), slot_bytes(value));
         self.evicted
             .extend(evicted.into_iter().map(|(_, (slot, _))| slot));
 
         // A slot that a delta in flight still fills stays in `evicted`, and is freed by a later delta.
         let free_slots = self.evicted.extract_if(.., |slot| !is_busy(*slot)).collect();
-        proto::LargeValue {
-            dot: Some((&dot).into()),
+        LargeValue {
+            dot,
+            form,
+            slot,
             free_slots,
-            ..encoded
+            shared_requests,
         }
     }
 }

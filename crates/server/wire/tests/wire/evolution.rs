@@ -157,7 +157,7 @@ fn an_unknown_result_is_not_mistaken_for_an_acknowledgement() {
     assert_eq!(
         decode_message(bytes),
         Err(DecodeError::UnknownMessage {
-            choice: "write_reply.result"
+            choice: "Result<StoreMark, ReplicaError>"
         })
     );
 }
@@ -181,19 +181,9 @@ fn an_unknown_error_code_is_refused() {
 fn an_unknown_conversation_is_refused() {
     // The bytes are an empty, length-delimited field with the number 15.
     let unknown = decode_message(Bytes::from_static(&[0x7a, 0]));
-    assert_eq!(
-        unknown,
-        Err(DecodeError::UnknownMessage {
-            choice: "envelope.conversation"
-        })
-    );
+    assert_eq!(unknown, Err(DecodeError::UnknownMessage { choice: "Message" }));
     let none = decode_message(Bytes::new());
-    assert_eq!(
-        none,
-        Err(DecodeError::UnknownMessage {
-            choice: "envelope.conversation"
-        })
-    );
+    assert_eq!(none, Err(DecodeError::UnknownMessage { choice: "Message" }));
 }
 
 /// Adds an unknown field deep inside a message. The reader must ignore it at every depth.
@@ -244,7 +234,9 @@ fn a_request_without_its_required_parts_is_refused() {
     let bytes = Bytes::from_static(&[0x12, 2, 0x12, 0]);
     assert_eq!(
         decode_message(bytes),
-        Err(DecodeError::Missing { field: "request.key" })
+        Err(DecodeError::Missing {
+            field: std::any::type_name::<Key>()
+        })
     );
     let accepted = Message::Forward(ForwardMessage::Accepted { op: OpId(0) });
     assert_eq!(

@@ -46,7 +46,11 @@ fn no_type_is_rounded() {
 #[test]
 fn a_type_that_is_not_on_the_list_is_refused_unless_its_column_is_left_out() {
     let path = Path::new("tests/parquet/json_rows/unlisted.parquet");
-    let open = |left_out: &[&str]| JsonRows::new(File::open(path).unwrap(), 1_000, &|name| !left_out.contains(&name));
+    let open = |left_out: &[&str]| {
+        JsonRows::new(File::open(path).unwrap(), 1_000, &|name| {
+            !left_out.contains(&name)
+        })
+    };
     for (left_out, refused) in [("tensor", "`day` has the type Duration"), ("day", "arrow.bool8")] {
         let why = open(&[left_out]).err().unwrap();
         assert!(why.contains(refused), "{why}");
