@@ -19,4 +19,5 @@ pub(crate) mod reports;
 pub(crate) mod startup;
 pub(crate) mod swim;
 pub(crate) mod transit;
+pub(crate) mod waiters;
 pub(crate) mod write_barrier;

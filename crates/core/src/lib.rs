@@ -97,7 +97,10 @@ pub use io::boundary::{
     AdminOp, AdminReply, AdminRequest, Answer, ClientOp, ClientRequest, Condition, QuorumKind, ReadOptions,
     UnmetCondition, WriteOptions,
 };
-pub use io::config::{BackgroundLimits, Boot, Config, ConfigError, RepairMechanisms, UNLIMITED_RATE};
+pub use io::config::{
+    BackgroundLimits, Boot, Config, ConfigError, RepairMechanisms, Setting, TIME_MS, TIME_MS_OR_ZERO,
+    UNLIMITED_RATE, VALUE_BYTES_MAX,
+};
 pub use io::queued_values::{Charge, QueuedValues};
 pub use io::quorum::Needs;
 pub use io::{boundary, import, message, read_policy, retry, storage};

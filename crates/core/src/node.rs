@@ -23,6 +23,7 @@ mod replicas;
 mod status;
 mod storage;
 mod timers;
+mod updates;
 
 use alloc::vec::Vec;
 use core::time::Duration;

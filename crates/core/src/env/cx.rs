@@ -21,11 +21,12 @@ use crate::env::liveness::Liveness;
 use crate::env::missed_writes::MissedWrites;
 use crate::env::overload::RetryBudget;
 use crate::env::peer_requests::{PeerRequests, Requester};
-use crate::env::pending_storage::{CopyStatus, PendingStorage, Waiter};
+use crate::env::pending_storage::PendingStorage;
 use crate::env::read_plans::ReadPlanner;
 use crate::env::renewed_hints::RenewedHints;
 use crate::env::reports::Reports;
 use crate::env::startup::Startup;
+use crate::env::waiters::{CopyStatus, UpdateWaiter, Waiter};
 use crate::env::write_barrier::WriteBarrier;
 use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
@@ -537,8 +538,8 @@ impl Cx<'_> {
         self.out.push(Output::Storage(StorageRequest { ticket, op }));
     }
 
-    pub fn apply(&mut self, key: Key, update: Update, waiter: Waiter) {
-        self.storage(StorageOp::Apply { key, update }, waiter);
+    pub fn apply(&mut self, key: Key, update: Update, waiter: UpdateWaiter) {
+        self.storage(StorageOp::Apply { key, update }, Waiter::Update(waiter));
     }
 
     /// Returns the ticket of the latest storage request.
@@ -548,7 +549,7 @@ impl Cx<'_> {
 
     /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if
     /// there is one.
-    pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: Waiter) {
+    pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: UpdateWaiter) {
         let update = Update::Merge {
             siblings: self.received(siblings),
             hint_home,

@@ -7,7 +7,7 @@
 use crate::env::cx::Env;
 use crate::env::deadlines::Timer;
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::model::flaw::Flaw;
 use crate::model::id::OpId;
 use crate::model::time::Instant;
@@ -43,6 +43,11 @@ impl Inspection<'_> {
     pub fn may_await_store(&self, is_wanted: impl Fn(&Waiter) -> bool) -> bool {
         let pending = &self.env.pending_storage;
         pending.in_flight() > SCAN_ENTRIES_MAX || pending.waiters().any(is_wanted)
+    }
+
+    pub fn may_await_update(&self, is_wanted: impl Fn(&UpdateWaiter) -> bool) -> bool {
+        let pending = &self.env.pending_storage;
+        pending.in_flight() > SCAN_ENTRIES_MAX || pending.update_waiters().any(is_wanted)
     }
 
     pub fn routes_replies(&self, op: OpId, to: Requester) -> bool {

@@ -1,136 +1,19 @@
 //! The storage requests in flight: their tickets, and the operations waiting for them.
 
 use alloc::collections::VecDeque;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::env::invariants::SCAN_ENTRIES_MAX;
 use crate::env::overload::StoreQueue;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::queued_values::{Charge, QueuedValues};
 use crate::io::storage::Ticket;
 use crate::model::deque_map::DequeMap;
-use crate::model::id::{NodeId, OpId};
+use crate::model::id::NodeId;
 use crate::model::key::Key;
-use crate::model::merkle_tree::{Leaf, TreeHash, TreeNode};
 use crate::model::record::{LastHintAction, Update};
-use crate::model::ring::{Partition, RingVersion};
 use crate::model::time::Instant;
-use crate::model::version::{Digest, Siblings, VersionVector};
-
-/// The operation that is waiting for a storage request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Waiter {
-    /// A get reads this node's copy.
-    Get { op: OpId, began: CopyStatus },
-    /// A put applies its write to this node's copy.
-    Put(OpId),
-    /// A put stores a hint for `home` on its coordinator.
-    PutHint { op: OpId, home: NodeId },
-    /// A peer reads this node's copy.
-    Read {
-        from: NodeId,
-        op: OpId,
-        key: Key,
-        digest_reply_bytes_min: Option<u64>,
-        began: CopyStatus,
-    },
-    /// A data type operation checks this node's copy.
-    CopyCheck(OpId),
-    /// A peer asks which versions this node's copy has.
-    Dots { from: NodeId, op: OpId },
-    /// The same, but the answer waits for a sync. `dots` is set once the store has reported the versions.
-    DurableDots {
-        from: NodeId,
-        op: OpId,
-        dots: Option<VersionVector>,
-    },
-    /// A peer writes to this node's copy. `conditional` is the state that it has sent for a conditional write.
-    Write {
-        from: NodeId,
-        op: OpId,
-        conditional: Option<Siblings>,
-    },
-    /// Hint delivery reads a page of keys that have a hint for `home`.
-    HintScan { home: NodeId },
-    /// Hint delivery deletes one hint.
-    HintDelete { home: NodeId, delivered: Digest },
-    /// An exchange loads hashes to compare.
-    ExchangeHashes { op: OpId },
-    /// An exchange lists the keys of some leaves.
-    ExchangeKeys { op: OpId, leaves: Vec<Leaf> },
-    /// An exchange reads a key that differs.
-    ExchangeRead { op: OpId, key: Key },
-    /// A peer that leads an exchange has sent its hashes to compare.
-    AnswerHashes {
-        from: NodeId,
-        op: OpId,
-        theirs: Vec<(TreeNode, TreeHash)>,
-    },
-    /// A peer that leads an exchange has sent its keys to compare.
-    AnswerKeys {
-        from: NodeId,
-        op: OpId,
-        theirs: Vec<(Key, Digest)>,
-    },
-    /// An exchange merges the peer's state into this node's copy.
-    ExchangeMerge { op: OpId },
-    /// A peer asks whether this node holds a state durably.
-    Confirm { from: NodeId, op: OpId, digest: Digest },
-    /// Handoff lists the non-empty partitions, to find those that belong to other nodes.
-    HandoffSurvey,
-    /// Handoff reads a page of a partition, to find keys that belong to other nodes.
-    HandoffScan { partition: Partition },
-    /// Handoff deletes a record that all homes hold.
-    HandoffDrop,
-    /// Hint delivery replaces a hint for `home` with hints for the new homes of the key.
-    HintRedirect { home: NodeId },
-    /// The deletion of a delivered hint whose record has changed.
-    HintRelease { home: NodeId },
-    /// A rescue reads a page of records or hints.
-    RescueScan,
-    /// A rescue deletes the reaped content of a data type, before it sends that.
-    RescueDelete(OpId),
-    /// A rescue checks whether it must send a whole record.
-    RescueCheck(OpId),
-    /// Reaping reads a page of tombstones.
-    ReapScan,
-    /// The reaper `from`, which may be this node, asks whether it may reap these keys.
-    ReapAnswer {
-        from: NodeId,
-        op: OpId,
-        keys: Vec<(Key, Digest)>,
-    },
-    /// Reaping deletes a tombstone.
-    ReapDrop,
-    /// The reaper gives a tombstone its retention timestamp, and may reap it only while the ring is still
-    /// `ring`.
-    ReapStamp { ring: RingVersion },
-    /// Membership saves the cluster state.
-    ClusterSaved,
-    /// A damaged record is replaced with the state of the other homes.
-    Rebuild,
-    /// Nothing is waiting, as with a read repair of this node's own copy.
-    Ignored,
-    /// A listing, coordinated by this node or by a peer, scans this node's records.
-    Listing(LocalScan),
-    /// The check of a key with disputed index entries.
-    IndexMatch(OpId),
-    /// The sweeper reads a page of records with expired values.
-    ExpiryScan,
-    /// The sweeper replaces the expired values of a record.
-    Expiry,
-}
-
-/// Whether this node may have lost a key, or missed a write to it. A read can return the record from any moment between its start and
-/// its completion, so both matter.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CopyStatus {
-    Intact,
-    /// See [`missed_writes`](crate::env::missed_writes).
-    Behind,
-    Recovering,
-}
 
 /// The storage requests in flight. Tickets increase, and the store completes requests roughly in that order,
 /// so both queues remove entries near the front.
@@ -166,7 +49,7 @@ struct WaitingUpdate {
 /// An update that is visible to reads, but not durable yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnsyncedUpdate {
-    pub waiter: Waiter,
+    pub waiter: UpdateWaiter,
     /// The homes for which the update added hints.
     pub homes_added: Vec<NodeId>,
     /// The size of the key's values after the update, in bytes.
@@ -204,7 +87,7 @@ impl PendingStorage {
             _ => self.values.add_bytes(update.value_bytes()),
         };
 
-        let gives_record_away = matches!(waiter, Waiter::HandoffDrop)
+        let gives_record_away = *waiter == Waiter::Update(UpdateWaiter::HandoffDrop)
             || matches!(
                 update,
                 Update::DeleteHint {
@@ -225,9 +108,11 @@ impl PendingStorage {
         self.take(ticket).map(|(waiter, _)| waiter)
     }
 
-    pub fn complete_update(&mut self, ticket: Ticket) -> Option<(Waiter, Key)> {
-        let (waiter, key) = self.take(ticket)?;
-        Some((waiter, key?))
+    pub fn complete_update(&mut self, ticket: Ticket) -> Option<(UpdateWaiter, Key)> {
+        match self.take(ticket)? {
+            (Waiter::Update(waiter), Some(key)) => Some((waiter, key)),
+            _ => None,
+        }
     }
 
     fn take(&mut self, ticket: Ticket) -> Option<(Waiter, Option<Key>)> {
@@ -263,10 +148,12 @@ impl PendingStorage {
     pub fn is_updating(&self, key: &Key) -> bool {
         // Stamping a tombstone and expiring a value add no version, so they do not count. If they did, a
         // timer that always fires together with the reaper's could keep the key from ever being reaped.
-        let mut adding = self
-            .waiting
-            .values()
-            .filter(|(waiter, _)| !matches!(waiter, Waiter::ReapStamp { .. } | Waiter::Expiry));
+        let mut adding = self.waiting.values().filter(|(waiter, _)| {
+            !matches!(
+                waiter,
+                Waiter::Update(UpdateWaiter::ReapStamp { .. } | UpdateWaiter::Expiry)
+            )
+        });
         adding.any(|(_, update)| update.as_ref().is_some_and(|update| update.key == *key))
             || self.unsynced.iter().any(|(_, update)| update.key == *key)
     }
@@ -326,17 +213,28 @@ impl PendingStorage {
     /// Returns whether only periodic scans are pending. They change nothing. A caller that waited for them
     /// too might never find the store idle, because its timer may always fire together with theirs.
     pub fn has_only_routine_scans(&self) -> bool {
-        self.waiters()
-            .all(|waiter| matches!(waiter, Waiter::ReapScan | Waiter::ExpiryScan))
+        self.unsynced.is_empty()
+            && self
+                .waiters()
+                .all(|waiter| matches!(waiter, Waiter::ReapScan | Waiter::ExpiryScan))
     }
 
     pub fn value_bytes(&self) -> u64 {
         self.values.bytes()
     }
 
+    /// Returns what waits for the store to complete a request.
     pub fn waiters(&self) -> impl Iterator<Item = &Waiter> {
-        let unsynced = self.unsynced.iter().map(|(_, update)| &update.waiter);
-        self.waiting.values().map(|(waiter, _)| waiter).chain(unsynced)
+        self.waiting.values().map(|(waiter, _)| waiter)
+    }
+
+    /// Returns what waits for an update to be applied or synced.
+    pub fn update_waiters(&self) -> impl Iterator<Item = &UpdateWaiter> {
+        let unapplied = self.waiters().filter_map(|waiter| match waiter {
+            Waiter::Update(waiter) => Some(waiter),
+            _ => None,
+        });
+        unapplied.chain(self.unsynced.iter().map(|(_, update)| &update.waiter))
     }
 
     pub fn check_invariants(&self) {
@@ -365,15 +263,6 @@ impl PendingStorage {
     }
 }
 
-/// A scan of this node's records. `from` is the coordinator of the listing, and may be this node itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LocalScan {
-    pub from: NodeId,
-    pub op: OpId,
-    pub n: u8,
-    pub partitions: Arc<[Partition]>,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -391,7 +280,10 @@ mod tests {
                 policy: Policy::KeepSiblings,
                 writer: None,
             };
-            pending.issue(Waiter::Ignored, Some((&Key::new(b"b", b"k"), &update)))
+            pending.issue(
+                Waiter::Update(UpdateWaiter::Ignored),
+                Some((&Key::new(b"b", b"k"), &update)),
+            )
         };
         let first = issue(10);
         let second = issue(5);
@@ -407,7 +299,10 @@ mod tests {
     fn an_update_is_in_flight_until_it_is_durable() {
         let mut pending = PendingStorage::default();
         let key = Key::new(b"b", b"k");
-        let ticket = pending.issue(Waiter::Ignored, Some((&key, &Update::Confirm)));
+        let ticket = pending.issue(
+            Waiter::Update(UpdateWaiter::Ignored),
+            Some((&key, &Update::Confirm)),
+        );
         assert!(pending.is_updating(&key));
         let (waiter, key) = pending.complete_update(ticket).expect("the request is pending");
         pending.await_sync(

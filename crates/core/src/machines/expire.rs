@@ -10,7 +10,7 @@ use crate::env::background::surcharge;
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::Inspection;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::storage::request::StorageOp;
 use crate::io::storage::{Page, StorageError};
 use crate::model::flaw::Flaw;
@@ -74,7 +74,7 @@ impl Sweeper {
             if cx.storage_has_room() {
                 cx.cleanup_done(1 + surcharge(siblings.value_bytes()) as usize);
                 let policy = cx.policy(&key);
-                cx.apply(key, Update::Expire { now, policy }, Waiter::Expiry);
+                cx.apply(key, Update::Expire { now, policy }, UpdateWaiter::Expiry);
                 self.updates_waiting += 1;
             }
         }
@@ -103,7 +103,7 @@ impl Sweeper {
     pub fn check_invariants(&self, node: &Inspection) {
         if self.updates_waiting > 0 {
             assert!(
-                node.may_await_store(|waiter| matches!(waiter, Waiter::Expiry)),
+                node.may_await_update(|waiter| matches!(waiter, UpdateWaiter::Expiry)),
                 "the sweeper waits for an update that is not running"
             );
         } else if node.env.config.expiry_interval.is_some() && !node.may_have_timer(Timer::Expiry) {

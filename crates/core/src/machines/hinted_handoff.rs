@@ -33,7 +33,7 @@ use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::boundary::event::Event;
 use crate::io::message::ReplicaError;
 use crate::io::storage::request::StorageOp;
@@ -272,7 +272,11 @@ impl HintDelivery {
             if cx.has(Flaw::HintsBoundToNode) {
                 Self::request_deletion(cx, home, key, siblings.digest(), LastHintAction::DropRecord);
             } else {
-                cx.apply(key, Update::Redirect { home, to }, Waiter::HintRedirect { home });
+                cx.apply(
+                    key,
+                    Update::Redirect { home, to },
+                    UpdateWaiter::HintRedirect { home },
+                );
             }
             return;
         }
@@ -368,7 +372,7 @@ impl HintDelivery {
             delivered,
             settled: after_last_hint,
         };
-        cx.apply(key, update, Waiter::HintDelete { home, delivered });
+        cx.apply(key, update, UpdateWaiter::HintDelete { home, delivered });
     }
 
     /// Handles the result of [`request_deletion`](Self::request_deletion). The store deletes the hint only if
@@ -407,7 +411,7 @@ impl HintDelivery {
         cx.env.may_lack_hints |= !cx.is_home(&key);
         // A redirect to no node only deletes the hint.
         let update = Update::Redirect { home, to: Vec::new() };
-        cx.apply(key, update, Waiter::HintRelease { home });
+        cx.apply(key, update, UpdateWaiter::HintRelease { home });
     }
 
     /// Records that an [unconditional deletion](Self::request_unconditional_deletion) has become durable.

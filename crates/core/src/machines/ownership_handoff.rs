@@ -26,7 +26,7 @@ use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::boundary::event::Event;
 use crate::io::message::envelope::Message;
 use crate::io::message::{ReplicaError, ReplicaMessage};
@@ -374,7 +374,7 @@ impl OwnershipHandoff {
         let update = Update::Drop {
             held: transfer.siblings.digest(),
         };
-        cx.apply(key.clone(), update, Waiter::HandoffDrop);
+        cx.apply(key.clone(), update, UpdateWaiter::HandoffDrop);
     }
 
     /// Records that the store has durably deleted the record.

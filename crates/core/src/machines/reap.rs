@@ -41,7 +41,7 @@ pub(crate) use self::retention::replicates_before_reaping;
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::Inspection;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::message::ReapMessage;
 use crate::io::message::envelope::Message;
 use crate::io::storage::request::StorageOp;
@@ -110,7 +110,7 @@ struct Cursor {
 struct QueuedUpdate {
     key: Key,
     update: Update,
-    waiter: Waiter,
+    waiter: UpdateWaiter,
 }
 
 /// The state of the reaper's request to the background budget.
@@ -575,7 +575,10 @@ impl Reaper {
         }
         if self.updates_running > 0 {
             assert!(
-                node.may_await_store(|waiter| matches!(waiter, Waiter::ReapDrop | Waiter::ReapStamp { .. })),
+                node.may_await_update(|waiter| matches!(
+                    waiter,
+                    UpdateWaiter::ReapDrop | UpdateWaiter::ReapStamp { .. }
+                )),
                 "the reaper waits for an update that is not running"
             );
         }

@@ -23,9 +23,9 @@ use self::home_reads::HomeRead;
 use crate::env::cx::Cx;
 use crate::env::invariants::Inspection;
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
 use crate::env::startup::replacement::Replacement;
 use crate::env::startup::rescue_order::RescueOrder;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::message::envelope::Message;
 use crate::io::message::{ReplicaMessage, rescued_write};
 use crate::io::storage::request::StorageOp;
@@ -179,7 +179,11 @@ impl Rescue {
             let op = cx.next_request(Requester::Rescue);
             let record_bytes = siblings.value_bytes();
             if let Some(cutoff) = self.cutoff(order, &key) {
-                cx.apply(key.clone(), Update::CheckAge(cutoff), Waiter::RescueCheck(op));
+                cx.apply(
+                    key.clone(),
+                    Update::CheckAge(cutoff),
+                    UpdateWaiter::RescueCheck(op),
+                );
                 self.age_checks.insert(op, (key, siblings));
             } else if !self.send_versions(cx, order, op, &key, siblings) {
                 cx.env.peer_requests.end(op);

@@ -90,12 +90,12 @@ impl Machines {
                 value,
                 options,
             } => {
-                let ttl = options.ttl.unwrap_or(props.ttl);
+                let ttl = options.ttl.unwrap_or(props.ttl());
                 let write = write_of_value(cx, request, context, value, ttl, &options);
                 (write, options)
             }
             ClientOp::Update { op, context, options } => {
-                let ttl = options.ttl.unwrap_or(props.ttl);
+                let ttl = options.ttl.unwrap_or(props.ttl());
                 let write = write_of_change(cx, request, context, op, ttl);
                 (
                     Write {
@@ -108,7 +108,7 @@ impl Machines {
             ClientOp::Touch(options) => {
                 let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
                 let touch = PutRequest::of_import(cx, request, key, needs, expires_at);
-                let ttl = options.ttl.unwrap_or(props.ttl);
+                let ttl = options.ttl.unwrap_or(props.ttl());
                 return self.start_touch(cx, caller, touch.with_options(cx, options), ttl);
             }
             ClientOp::Merge { siblings, options } => {

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use super::Machines;
 use crate::env::cx::{Caller, Cx};
-use crate::env::pending_storage::CopyStatus;
+use crate::env::waiters::CopyStatus;
 use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{Answer, InvalidRequest, UnmetCondition};
 use crate::machines::coordinator::{ConditionalPut, PutRequest, ReadPurpose, answer_caller};

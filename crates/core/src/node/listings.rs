@@ -3,7 +3,7 @@
 
 use super::Machines;
 use crate::env::cx::Cx;
-use crate::env::pending_storage::LocalScan;
+use crate::env::waiters::LocalScan;
 use crate::io::boundary::output::Output;
 use crate::machines::coordinator::GetCaller;
 use crate::model::id::NodeId;

@@ -5,8 +5,8 @@ use core::time::Duration;
 
 use super::Machines;
 use crate::env::cx::{Caller, Cx};
-use crate::env::pending_storage::Waiter;
 use crate::env::reports::Reports;
+use crate::env::waiters::UpdateWaiter;
 use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{Quorum, QuorumKind, ReadOptions};
 use crate::io::message::envelope::DotsMessage;
@@ -255,7 +255,7 @@ impl Machines {
         if replies.is_empty() {
             return;
         }
-        cx.merge(key.clone(), replies.clone(), None, Waiter::Ignored);
+        cx.merge(key.clone(), replies.clone(), None, UpdateWaiter::Ignored);
         if !cx.is_home(key) {
             // If the operation is rejected, this copy gets no hint.
             self.schedule_handoff(cx, key);

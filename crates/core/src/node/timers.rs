@@ -128,13 +128,7 @@ impl Machines {
 
     /// Returns whether this node has a put in any stage, including an offer or the read that precedes it.
     fn has_puts(&self) -> bool {
-        let puts = self.puts.running()
-            + self.forwards.running()
-            + self.offers.waiting()
-            + self.copy_checks.running()
-            + self.history_checks.running()
-            + self.retry_checks.running();
-        puts > 0 || self.gets.conditional_puts().next().is_some()
+        self.puts.running() + self.offers.waiting() > 0 || self.unanswered_puts().next().is_some()
     }
 
     /// Returns the oldest ring version that an unanswered request uses.

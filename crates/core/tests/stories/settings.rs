@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
+use cartwheel_core::bucket::{NumberProp, Numbers};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{MetadataValue, PlanError};
 use cartwheel_core::message::{MembershipMessage, Message, Receipt};
@@ -21,7 +22,9 @@ fn started(nodes: u64) -> TestCluster {
 
 fn set(cluster: &mut TestCluster, node: u64, ttl: Option<u32>, w: Option<Quorum>) -> CallId {
     let props = Props {
-        ttl,
+        numbers: ttl.map_or_else(Numbers::default, |ttl| {
+            Numbers::default().with(NumberProp::Ttl, ttl)
+        }),
         w,
         ..Props::default()
     };
@@ -54,7 +57,7 @@ fn the_answer_waits_for_a_slow_member_but_not_for_one_that_is_down() {
     assert_eq!(answer(&cluster, call), None);
     cluster.end_delays();
     assert_eq!(answer(&cluster, call), Some(Ok(vec![])));
-    assert_eq!(cluster.props(3).ttl, Some(60));
+    assert_eq!(cluster.props(3).numbers[NumberProp::Ttl], Some(60));
 
     cluster.cut.insert(3);
     cluster.advance(LONG);
@@ -77,7 +80,7 @@ fn a_change_at_a_member_that_missed_the_last_one_builds_on_it() {
         [3, 1].map(|node| Some(Ok(vec![NodeId(node)])))
     );
     assert_eq!(
-        (cluster.props(3).ttl, cluster.props(3).w),
+        (cluster.props(3).numbers[NumberProp::Ttl], cluster.props(3).w),
         (Some(60), Some(Quorum::All))
     );
 }
@@ -98,7 +101,10 @@ fn simultaneous_changes_of_different_properties_both_hold() {
     );
     for node in 1..=5 {
         assert_eq!(
-            (cluster.props(node).ttl, cluster.props(node).w),
+            (
+                cluster.props(node).numbers[NumberProp::Ttl],
+                cluster.props(node).w
+            ),
             (Some(60), Some(Quorum::All))
         );
     }
@@ -115,7 +121,7 @@ fn a_change_without_a_majority_of_disks_is_refused_and_has_no_effect() {
 
         cluster.cannot_save.clear();
         cluster.advance(LONG);
-        assert!((1..=3).all(|node| cluster.props(node).ttl.is_none()));
+        assert!((1..=3).all(|node| cluster.props(node).numbers[NumberProp::Ttl].is_none()));
     }
 }
 
@@ -200,5 +206,5 @@ fn a_member_that_has_lost_its_disk_does_not_vouch_for_the_changes_that_it_had() 
     cluster.advance(LONG);
     cluster.cut.clear();
     cluster.advance(LONG);
-    assert!((1..=3).all(|node| cluster.props(node).ttl == Some(60)));
+    assert!((1..=3).all(|node| cluster.props(node).numbers[NumberProp::Ttl] == Some(60)));
 }

@@ -91,8 +91,7 @@ pub fn of(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<
     for (index, name) in (0..).zip(names) {
         let (http, peer) = addresses(index);
         let mut file = ConfigFile::new("real".to_owned(), name, http, peer, founders.clone());
-        add_first_ring(scenario, &mut file);
-        add_background_work(scenario, &mut file);
+        add_ring_and_core_settings(scenario, &mut file);
         files.push(with_cluster(scenario, file));
     }
     files
@@ -110,47 +109,23 @@ fn with_cluster(scenario: &ScenarioFile, file: ConfigFile) -> ConfigFile {
         w: QuorumSetting(cluster.w.0),
         read_policy: is_hedged.then_some(ReadPolicySetting::Hedged),
         hedge_after_ms: is_hedged.then_some(ms(cluster.hedge_after)),
-        request_timeout_ms: Some(ms(cluster.request_timeout)),
-        replica_timeout_ms: Some(ms(cluster.replica_timeout)),
-        forward_timeout_ms: Some(ms(cluster.replica_timeout)),
-        probe_interval_ms: (!scenario.has_real_defaults()).then(|| ms(cluster.hint_interval)),
-        hint_interval_ms: Some(ms(cluster.hint_interval)),
-        anti_entropy_interval_ms: Some(ms(cluster.anti_entropy_interval)),
-        gossip_interval_ms: Some(ms(cluster.gossip_interval)),
-        start_wait_ms: (!scenario.has_real_defaults()).then(|| ms(cluster.gossip_interval)),
         founding_wait_ms: cluster.founding_wait.map(ms).or((cluster.nodes > 1).then_some(0)),
+        leave_wait_ms: None,
         flight_values: FlightValues::Whole,
-        swim_interval_ms: Some(ms(cluster.swim_interval)),
-        handoff_interval_ms: (!scenario.has_real_defaults()).then(|| ms(cluster.hint_interval)),
-        reap_after_ms: Some(ms(cluster.reap_after)),
         // TOML's integers are signed.
         hint_bytes_max: Some(cluster.hint_bytes_max.min(u64::MAX >> 1)),
-        siblings_bytes_max: cluster.siblings_bytes_max,
-        past_entries_max: Some(cluster.past_entries_max),
-        suspect_after: Some(cluster.suspect_after),
-        fallbacks_fill_reads: cluster.fallbacks_fill_reads,
-        storage_wait_max_ms: cluster.storage_wait_max.map(ms),
-        tombstone_retention_ms: Some(cluster.tombstone_retention.map_or(0, ms)),
         ..file
     }
 }
 
-fn add_first_ring(scenario: &ScenarioFile, file: &mut ConfigFile) {
+fn add_ring_and_core_settings(scenario: &ScenarioFile, file: &mut ConfigFile) {
     let ring = scenario
         .first_ring()
         .expect("a checked scenario has a first ring");
     let name = |node: &NodeId| file.members[node.0 as usize - 1].name.clone();
     let lists = ring.homes().chunks(ring.homes().len() / ring.owners().len());
     file.first_homes = lists.map(|homes| homes.iter().map(name).collect()).collect();
-}
-
-fn add_background_work(scenario: &ScenarioFile, file: &mut ConfigFile) {
-    let cluster = &scenario.cluster;
-    file.background_latency_target_ms = Some(cluster.background_latency_target.0.map_or(0, ms));
-    file.background_window_ms = Some(ms(cluster.background_window));
-    file.background_rate_min = Some(cluster.background_rate_min);
-    file.background_rate_max = Some(cluster.background_rate_max);
-    file.background_pause_factor = Some(cluster.background_pause_factor);
+    file.copy_from(&scenario.node_config(ring.clone()));
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use cartwheel_node::Settings;
+use cartwheel_node::{ConfigFile, Settings};
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{KindSpec, ReadPolicySpec, Routing};
 
@@ -29,12 +29,7 @@ struct Section {
 const PARTLY_SUPPORTED: [Section; 5] = [
     Section {
         name: "cluster",
-        keys: "defaults nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after \
-               request_timeout replica_timeout fallbacks_fill_reads founding_wait storage_wait_max \
-               suspect_after hint_interval hint_bytes_max siblings_bytes_max past_entries_max \
-               anti_entropy_interval swim_interval gossip_interval reap_after tombstone_retention \
-               replication background_latency_target background_window background_rate_min \
-               background_rate_max background_pause_factor",
+        keys: "defaults nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after replication",
         why: "only the simulator has this setting",
     },
     Section {
@@ -139,7 +134,8 @@ fn unsupported_section_keys(scenario: &ScenarioFile) -> Ignored {
             continue;
         };
         for key in table.keys() {
-            if !keys.split(' ').any(|supported| supported == key) {
+            let is_of_node = name == "cluster" && ConfigFile::CORE_SETTINGS.contains(&key.as_str());
+            if !is_of_node && !keys.split(' ').any(|supported| supported == key) {
                 ignored.insert(format!("{name}.{key}"), why);
             }
         }

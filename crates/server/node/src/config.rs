@@ -26,15 +26,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use cartwheel_core::Config;
+pub use cartwheel_core::VALUE_BYTES_MAX;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Policy;
+use cartwheel_core::{Config, Setting, TIME_MS, TIME_MS_OR_ZERO};
 use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 use cartwheel_toml::Mistake;
-pub use checks::VALUE_BYTES_MAX;
 pub use error::ConfigError;
 pub(crate) use error::TomlError;
 pub use quorum::QuorumSetting;
@@ -42,6 +42,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 pub use tls::{ClientTls, PeerTls, is_inline_key, is_provable};
 
+use self::checks::{REAP_LIMIT_MS, check_range};
 use self::core_settings::{CoreSetting, config_file};
 use self::endpoint::Endpoint;
 use self::live::{Reloader, Source};
@@ -59,6 +60,12 @@ pub enum ReadPolicySetting {
     AllAtOnce,
     Hedged,
 }
+
+/// A peer message carrying a value and all its siblings must fit into one frame, and the store rejects larger
+/// records.
+const BODY_BYTES_LIMIT: u64 = 32 << 20;
+/// The smallest head buffer that hyper accepts.
+const HEADER_BYTES_MIN: u64 = 8_192;
 
 config_file! {
     /// The contents of a configuration file. `docs/operate/configuration.md` describes each setting.
@@ -86,7 +93,7 @@ config_file! {
         #[serde(default)]
         pub w: QuorumSetting,
         pub read_policy: Option<ReadPolicySetting>,
-        pub hedge_after_ms: Option<u64>,
+        pub hedge_after_ms: Option<u64> where TIME_MS_OR_ZERO,
         pub fallbacks_fill_reads: Option<bool> => fallbacks_fill_reads,
         pub request_timeout_ms: Option<u64> => request_timeout,
         pub replica_timeout_ms: Option<u64> => replica_timeout,
@@ -98,7 +105,7 @@ config_file! {
         pub swim_interval_ms: Option<u64> => swim_interval,
         pub start_wait_ms: Option<u64> => start_wait,
         pub founding_wait_ms: Option<u64> => founding_wait,
-        pub stop_wait_ms: Option<u64>,
+        pub stop_wait_ms: Option<u64> where TIME_MS_OR_ZERO,
         pub leave_wait_ms: Option<u64> => leave_wait,
         pub handoff_interval_ms: Option<u64> => handoff_interval,
         pub handoff_batch_max: Option<u32> => handoff_batch_max,
@@ -117,25 +124,25 @@ config_file! {
         pub storage_wait_max_ms: Option<u64> => storage_wait_max,
         pub tombstone_retention_ms: Option<u64> => tombstone_retention,
         #[serde(default = "number::<10_000, _>")]
-        pub connections_max: u32,
+        pub connections_max: u32 where 1..=1 << 20,
         #[serde(default = "number::<{ HEADER_BYTES_MAX as u32 }, _>")]
-        pub header_bytes_max: u32,
+        pub header_bytes_max: u32 where HEADER_BYTES_MIN..=1 << 20,
         #[serde(default = "number::<60_000, _>")]
-        pub header_timeout_ms: u64,
+        pub header_timeout_ms: u64 where TIME_MS,
         #[serde(default = "number::<30_000, _>")]
-        pub body_timeout_ms: u64,
+        pub body_timeout_ms: u64 where TIME_MS,
         #[serde(default = "number::<{ BODY_BYTES_MAX as u32 }, _>")]
-        pub body_bytes_max: u32,
+        pub body_bytes_max: u32 where 1..=BODY_BYTES_LIMIT,
         #[serde(default = "number::<{ 256 << 20 }, _>")]
-        pub bodies_bytes_max: u32,
+        pub bodies_bytes_max: u32 where 1..=1 << 31,
         #[serde(default = "number::<10_000, _>")]
-        pub peer_queue_max: u32,
+        pub peer_queue_max: u32 where 1..=1 << 24,
         #[serde(default = "number::<{ 64 << 20 }, _>")]
         pub disk_reserve_bytes: u64,
         #[serde(default = "number::<86_400_000, _>")]
-        pub scrub_interval_ms: u64,
+        pub scrub_interval_ms: u64 where 0..=REAP_LIMIT_MS,
         #[serde(default = "number::<{ 16 << 20 }, _>")]
-        pub scrub_bytes_per_second: u64,
+        pub scrub_bytes_per_second: u64 where 1 << 10..=1 << 40,
         pub flight_bytes_max: Option<u64>,
         #[serde(default)]
         pub flight_values: FlightValues,
@@ -143,7 +150,7 @@ config_file! {
         pub log: LogFormat,
         pub log_level: Option<LogLevel>,
         #[serde(default = "number::<200, _>")]
-        pub slow_request_ms: u64,
+        pub slow_request_ms: u64 where TIME_MS_OR_ZERO,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub riak_defaults: bool,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -25,8 +25,6 @@ use cartwheel_core::AdminOp;
 use cartwheel_core::bucket::{Bucket, Props};
 use serde_json::{Value, json};
 
-pub(crate) const TTL_ALLOWED: &str = "a whole number of seconds from 0 (no expiry) to 4294967295";
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
     Bucket(Bucket),

@@ -9,6 +9,7 @@ mod stops;
 use std::collections::BTreeSet;
 
 use cartwheel_core::bucket::Props;
+use cartwheel_core::bucket::{NumberProp, Numbers};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Departure};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
@@ -216,7 +217,7 @@ impl Simulator<'_> {
 
         for number in 0..self.scenario.workload.buckets {
             let props = Props {
-                ttl: Some(ttl),
+                numbers: Numbers::default().with(NumberProp::Ttl, ttl),
                 ..Props::default()
             };
             let bucket = bucket_of(self.scenario, number);

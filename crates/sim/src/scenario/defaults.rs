@@ -1,13 +1,12 @@
 //! `cluster.defaults`, which gives a scenario the settings of a real node.
 
-use std::time::Duration;
-
 use cartwheel_core::Config;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterSpec, QuorumSpec, Span, TargetSpec};
+use super::ClusterSpec;
+use super::node_config::span;
 use crate::scenario::file::ScenarioFile;
 
 /// The source of the settings that a scenario does not state.
@@ -26,44 +25,12 @@ fn real_node() -> Config {
     Config::new(NodeId(1), ring)
 }
 
-fn span(duration: Duration) -> Span {
-    Span::from_ns(duration.as_nanos() as u64)
-}
-
 impl ClusterSpec {
     /// Replaces the settings whose keys are selected with those of a real node.
     pub(crate) fn adopt_real(&mut self, is_selected: impl Fn(&str) -> bool) {
-        macro_rules! adopt {
-            ($($key:ident: $value:expr,)*) => {$(
-                if is_selected(stringify!($key)) {
-                    self.$key = $value;
-                }
-            )*};
-        }
-
-        let real = real_node();
-        adopt! {
-            n: real.n,
-            r: QuorumSpec(real.r),
-            w: QuorumSpec(real.w),
-            request_timeout: span(real.request_timeout),
-            replica_timeout: span(real.replica_timeout),
-            suspect_after: real.suspect_after,
-            hint_interval: span(real.hint_interval),
-            past_entries_max: real.past_entries_max,
-            hint_bytes_max: real.hint_bytes_max,
-            siblings_bytes_max: real.siblings_bytes_max,
-            data_type_bytes_max: real.data_type_bytes_max,
-            digest_reply_bytes_min: real.digest_reply_bytes_min.map_or(u32::MAX, |bytes| bytes as u32),
-            swim_interval: span(real.swim_interval),
-            gossip_interval: span(real.gossip_interval),
-            reap_after: span(real.reap_after.unwrap_or_default()).max(self.request_timeout),
-            anti_entropy_interval: span(real.anti_entropy_interval),
-            background_latency_target: TargetSpec(real.background_latency_target.map(span)),
-            background_window: span(real.background_window),
-            background_rate_min: real.background_rate_min,
-            background_rate_max: real.background_rate_max,
-            background_pause_factor: real.background_pause_factor,
+        self.adopt(&real_node(), &is_selected);
+        if is_selected("reap_after") {
+            self.reap_after = self.reap_after.max(self.request_timeout);
         }
     }
 }
@@ -110,8 +77,9 @@ impl ScenarioFile {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
-    use crate::world::nodes::process::config;
 
     fn parse(cluster: &str) -> ScenarioFile {
         let head = "name = 'a'\nabout = ''\nduration = '1s'\nsettle = '1m'";
@@ -125,7 +93,7 @@ mod tests {
     fn real_defaults_give_every_setting_of_a_real_node() {
         let scenario = parse("defaults = 'real'\nkeeps_inventory = true");
         let mut real = real_node();
-        let simulated = config(&scenario, real.ring.clone());
+        let simulated = scenario.node_config(real.ring.clone());
         real.founders.clone_from(&simulated.founders);
         real.shares.clone_from(&simulated.shares);
         real.leave_wait = Duration::ZERO;

@@ -43,7 +43,7 @@ impl Nodes {
     pub fn new(scenario: &ScenarioFile, streams: Streams) -> Self {
         let cluster = &scenario.cluster;
         let ring = scenario.first_ring_of_run(streams);
-        let config = process::config(scenario, ring.clone());
+        let config = scenario.node_config(ring.clone());
         let process = |node| Process::new(node, scenario, &config, streams);
         Self {
             processes: NodeIndex::all((cluster.nodes + cluster.spares) as usize)

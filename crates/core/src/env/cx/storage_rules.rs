@@ -1,7 +1,7 @@
 //! The rules that every storage request must obey, whichever state machine makes it.
 
 use super::Cx;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::storage::request::StorageOp;
 use crate::model::flaw::Flaw;
 use crate::model::key::Key;
@@ -10,10 +10,10 @@ use crate::model::record::{LastHintAction, Update};
 impl Cx<'_> {
     pub(super) fn assert_allowed(&self, op: &StorageOp, waiter: &Waiter) {
         match waiter {
-            Waiter::DurableDots { from, .. } if *from == self.me() => {}
+            Waiter::Update(UpdateWaiter::DurableDots { from, .. }) if *from == self.me() => {}
             Waiter::Read { from, .. }
             | Waiter::Dots { from, .. }
-            | Waiter::DurableDots { from, .. }
+            | Waiter::Update(UpdateWaiter::DurableDots { from, .. })
             | Waiter::AnswerHashes { from, .. }
             | Waiter::AnswerKeys { from, .. } => {
                 assert!(
@@ -25,7 +25,7 @@ impl Cx<'_> {
                     "a node shows data to a peer that may know that its disk is stale"
                 );
             }
-            Waiter::Write { .. } | Waiter::Confirm { .. } => {
+            Waiter::Update(UpdateWaiter::Write { .. }) | Waiter::Update(UpdateWaiter::Confirm { .. }) => {
                 assert!(
                     self.startup.is_serving(),
                     "a node vouches for a disk that it may quarantine"
@@ -51,7 +51,7 @@ impl Cx<'_> {
 
     fn assert_keeps_copies(&self, key: &Key, update: &Update, waiter: &Waiter) {
         match (update, waiter) {
-            (Update::Merge { hint_home: None, .. }, Waiter::Write { .. }) => {
+            (Update::Merge { hint_home: None, .. }, Waiter::Update(UpdateWaiter::Write { .. })) => {
                 assert!(
                     self.env.may_lack_hints || self.is_home(key),
                     "a fallback stores a write with neither a hint nor a handoff"
@@ -70,7 +70,7 @@ impl Cx<'_> {
                     "a fallback deletes a record that other homes may lack"
                 );
             }
-            (Update::Drop { .. }, Waiter::HandoffDrop) => {
+            (Update::Drop { .. }, Waiter::Update(UpdateWaiter::HandoffDrop)) => {
                 assert!(!self.is_home(key), "a home hands off its own record");
             }
             _ => {}

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::exchange::{LEAVES_PER_STEP, NODES_PER_STEP};
 use crate::env::cx::Cx;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::Waiter;
 use crate::io::message::AntiEntropyMessage;
 use crate::io::message::envelope::Message;
 use crate::io::storage::StorageError;

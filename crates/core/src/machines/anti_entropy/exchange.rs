@@ -35,8 +35,8 @@ use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::Inspection;
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
 use crate::env::reports::NOTABLE_DELAY;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::boundary::event::Event;
 use crate::io::message::envelope::Message;
 use crate::io::message::{AntiEntropyMessage, ReplicaError, ReplicaMessage};
@@ -238,7 +238,7 @@ impl Exchange {
         }
         if self.repairs.merges_in_flight > 0 {
             assert!(
-                node.may_await_store(|waiter| *waiter == Waiter::ExchangeMerge { op }),
+                node.may_await_update(|waiter| *waiter == UpdateWaiter::ExchangeMerge { op }),
                 "an exchange waits for a merge that is not running"
             );
         }
@@ -592,7 +592,7 @@ impl Exchanges {
             Ok(siblings) => {
                 exchange.repairs.merges_in_flight += 1;
                 exchange.last_repair.bytes += siblings.value_bytes();
-                cx.merge(key, siblings, None, Waiter::ExchangeMerge { op });
+                cx.merge(key, siblings, None, UpdateWaiter::ExchangeMerge { op });
             }
             // The peer is recovering too. This must not make the exchange incomplete, or two homes that lost
             // their disks would wait for each other.
@@ -758,7 +758,7 @@ impl Exchanges {
                     && let Some(key) = cx.env.pending_storage.last_updated_key().cloned()
                 {
                     exchange.repairs.merges_in_flight += 1;
-                    cx.apply(key, Update::Confirm, Waiter::ExchangeMerge { op });
+                    cx.apply(key, Update::Confirm, UpdateWaiter::ExchangeMerge { op });
                     return;
                 }
             }

@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use super::PutRequest;
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
-use crate::env::pending_storage::Waiter;
 use crate::env::reports::Reports;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::message::envelope::{DotsMessage, Message};
 use crate::io::storage::request::StorageOp;
 use crate::model::deque_map::DequeMap;
@@ -178,7 +178,11 @@ impl CopyChecks {
         }
 
         // Unlike a read, this update sees the writes that are still queued for the store.
-        cx.apply(check.put.key.clone(), Update::Confirm, Waiter::CopyCheck(op));
+        cx.apply(
+            check.put.key.clone(),
+            Update::Confirm,
+            UpdateWaiter::CopyCheck(op),
+        );
         check.copy = None;
         check.has_read_again = true;
         None

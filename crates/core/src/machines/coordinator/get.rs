@@ -50,7 +50,7 @@ use super::conditional::ConditionalPut;
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::Waiter;
 use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::reply::{ClientError, Overload};

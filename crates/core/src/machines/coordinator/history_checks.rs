@@ -10,7 +10,7 @@ use super::PutRequest;
 use super::copy_checks::{CopyChecks, can_read};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::io::message::envelope::{DotsMessage, Message};
 use crate::model::deque_map::DequeMap;
 use crate::model::id::{NodeId, OpId};
@@ -60,7 +60,7 @@ impl HistoryChecks {
         cx.apply(
             put.key.clone(),
             Update::Confirm,
-            Waiter::DurableDots { from, op, dots: None },
+            UpdateWaiter::DurableDots { from, op, dots: None },
         );
         pending.push(from);
 
@@ -82,7 +82,11 @@ impl HistoryChecks {
     /// Starts answering `from`. `is_serving` is `false` if this node is not ready yet.
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, key: Key, is_serving: bool) {
         if is_serving && can_read(cx, &key) {
-            cx.apply(key, Update::Confirm, Waiter::DurableDots { from, op, dots: None });
+            cx.apply(
+                key,
+                Update::Confirm,
+                UpdateWaiter::DurableDots { from, op, dots: None },
+            );
         } else {
             CopyChecks::answer(cx, from, op, None);
         }

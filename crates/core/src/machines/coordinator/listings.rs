@@ -31,7 +31,7 @@ use self::reader::{ListingGet, Reader};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
-use crate::env::pending_storage::LocalScan;
+use crate::env::waiters::LocalScan;
 use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::Output;

@@ -53,7 +53,7 @@ use super::request_memory::{KeptAnswer, RequestMemory};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::io::boundary::Answer;
 use crate::io::boundary::reply::ClientError;
 use crate::io::message::ReplicaError;
@@ -106,7 +106,7 @@ impl Puts {
         let op = cx.next_request(Requester::Puts);
         let (mut put, hint_home) = Put::new(cx, request, identity, vec![waiting], earlier_dot, &[]);
         let update = put.request.update(cx, earlier_dot, hint_home, put.policy);
-        cx.apply(put.request.key.clone(), update, Waiter::Put(op));
+        cx.apply(put.request.key.clone(), update, UpdateWaiter::Put(op));
         put.local_write.ticket = Some(cx.last_ticket());
         put.rearm(cx, op, cx.time() + cx.env.config.forward_timeout);
         self.insert(op, put);

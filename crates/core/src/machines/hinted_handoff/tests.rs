@@ -366,7 +366,11 @@ fn no_pass_begins_while_the_home_is_suspected_or_the_disk_is_busy() {
     assert_eq!((n1.take_scan(), n1.node.next_timer()), (None, Some(INTERVAL)));
 
     n1.node.run(|cx| cx.end_suspicion(HOME));
-    let ticket = n1.node.env.pending_storage.issue(Waiter::Ignored, None);
+    let ticket = n1
+        .node
+        .env
+        .pending_storage
+        .issue(Waiter::Update(UpdateWaiter::Ignored), None);
     n1.node.take_timer();
     n1.on_timer();
     assert_eq!((n1.take_scan(), n1.node.next_timer()), (None, Some(INTERVAL)));
@@ -443,7 +447,7 @@ fn a_busy_key_loses_its_hint_unless_the_home_has_missed_a_write_that_the_scan_ma
                 key.clone(),
                 state(7, data(1)),
                 is_missed.then_some(HOME),
-                Waiter::Ignored,
+                UpdateWaiter::Ignored,
             );
         });
         n1.node.take_storage_ops();
@@ -480,7 +484,7 @@ fn a_hint_that_could_not_be_deleted_is_delivered_again() {
                     cx.apply(
                         hinted[0].0.clone(),
                         Update::AddHint { home: HOME },
-                        Waiter::Ignored,
+                        UpdateWaiter::Ignored,
                     );
                 });
                 n1.finish_update(&hinted[0], Some(&state(7, data(1))));

@@ -166,7 +166,7 @@ fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
         policy: Policy::KeepSiblings,
         writer: None,
     };
-    node.run(|cx| cx.apply(key, merge, Waiter::Ignored));
+    node.run(|cx| cx.apply(key, merge, UpdateWaiter::Ignored));
     node.take_updates();
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(&mut node, &mut handoff, partition);
@@ -195,7 +195,7 @@ fn a_partition_whose_first_write_still_waits_for_the_disk_is_checked_after_a_rin
         policy: Policy::KeepSiblings,
         writer: None,
     };
-    node.run(|cx| cx.apply(key, merge, Waiter::Ignored));
+    node.run(|cx| cx.apply(key, merge, UpdateWaiter::Ignored));
     node.take_updates();
     node.run(|cx| handoff.check_all(cx));
     assert_eq!(node.take_timer(), Timer::Handoff);
@@ -505,7 +505,10 @@ fn no_pass_begins_while_the_disk_is_busy() {
     let mut handoff = OwnershipHandoff::default();
     let (partition, _) = foreign_records(&node, 1);
     node.run(|cx| handoff.schedule_check(cx, partition));
-    let ticket = node.env.pending_storage.issue(Waiter::Ignored, None);
+    let ticket = node
+        .env
+        .pending_storage
+        .issue(Waiter::Update(UpdateWaiter::Ignored), None);
     node.take_timer();
     node.run(|cx| handoff.on_timer(cx));
     assert_eq!(

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::{QueuedUpdate, ROUNDS_MAX, Reaper};
 use crate::env::cx::Cx;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::boundary::event::Event;
 use crate::io::message::ReapMessage;
 use crate::io::message::envelope::Message;
@@ -159,7 +159,7 @@ impl Reaper {
                     self.updates.push_back(QueuedUpdate {
                         key,
                         update: Update::Drop { held },
-                        waiter: Waiter::ReapDrop,
+                        waiter: UpdateWaiter::ReapDrop,
                     });
                 }
             } else {

@@ -13,7 +13,7 @@ use core::time::Duration;
 
 use super::{QueuedUpdate, Reaper, is_old, planted_bugs};
 use crate::env::cx::{Cx, Env};
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::model::key::Key;
 use crate::model::record::{Change, Stamp, Update};
 use crate::model::ring::RingVersion;
@@ -40,7 +40,7 @@ pub(crate) fn replicates_before_reaping(env: &Env) -> bool {
 impl Reaper {
     /// Queues a retention timestamp for `key`. An existing one stays if its fence is at least `valid_from`.
     pub(super) fn stamp(&mut self, cx: &Cx, key: Key, stamp: Stamp, valid_from: u64) {
-        let waiter = Waiter::ReapStamp {
+        let waiter = UpdateWaiter::ReapStamp {
             ring: cx.env.cluster.ring.version(),
         };
         let update = Update::Stamp { stamp, valid_from };

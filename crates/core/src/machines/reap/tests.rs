@@ -169,7 +169,10 @@ fn without_a_reap_time_there_is_no_scan_for_tombstones() {
 fn there_is_no_scan_while_the_disk_is_busy_or_the_background_budget_is_used_up() {
     let mut node = TestNode::with(|config| config.storage_inflight_max = 1);
     let mut reaper = Reaper::default();
-    let ticket = node.env.pending_storage.issue(Waiter::Ignored, None);
+    let ticket = node
+        .env
+        .pending_storage
+        .issue(Waiter::Update(UpdateWaiter::Ignored), None);
     node.run(|cx| reaper.on_timer(cx));
     assert_eq!(node.take_storage_ops(), []);
     node.env.pending_storage.complete(ticket);

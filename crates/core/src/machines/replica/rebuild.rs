@@ -20,7 +20,7 @@ use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::io::boundary::event::Event;
 use crate::io::message::envelope::Message;
 use crate::io::message::{ReplicaError, ReplicaMessage};
@@ -154,7 +154,7 @@ impl RecordRebuilder {
                 policy: cx.policy(key),
                 writer: Some(cx.startup.writer(cx.env, key)),
             };
-            cx.apply(key.clone(), update, Waiter::Rebuild);
+            cx.apply(key.clone(), update, UpdateWaiter::Rebuild);
             return;
         }
 

@@ -3,7 +3,7 @@
 use crate::env::cx::Cx;
 use crate::env::missed_writes::MissedWrites;
 use crate::env::overload::Work;
-use crate::env::pending_storage::{CopyStatus, Waiter};
+use crate::env::waiters::{CopyStatus, UpdateWaiter, Waiter};
 use crate::io::message::envelope::Message;
 use crate::io::message::{ReplicaError, ReplicaMessage};
 use crate::io::storage::StorageError;
@@ -86,7 +86,7 @@ impl ReplicaServer {
     /// is durable.
     pub fn on_confirm(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest: Digest) {
         if cx.storage_has_room() {
-            cx.apply(key, Update::Confirm, Waiter::Confirm { from, op, digest });
+            cx.apply(key, Update::Confirm, UpdateWaiter::Confirm { from, op, digest });
         } else {
             Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
         }
@@ -141,7 +141,7 @@ impl ReplicaServer {
             key,
             siblings,
             hint_home,
-            Waiter::Write {
+            UpdateWaiter::Write {
                 from,
                 op,
                 conditional,

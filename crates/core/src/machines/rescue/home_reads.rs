@@ -6,8 +6,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::env::cx::Cx;
-use crate::env::pending_storage::Waiter;
 use crate::env::startup::rescue_order::RescueOrder;
+use crate::env::waiters::UpdateWaiter;
 use crate::io::message::ReplicaMessage;
 use crate::io::message::envelope::Message;
 use crate::model::id::{NodeId, OpId};
@@ -90,7 +90,7 @@ impl HomeRead {
             new_actor: cx.next_actor(),
         };
         let update = Update::DeleteReaped(Arc::new(rescued));
-        cx.apply(self.key.clone(), update, Waiter::RescueDelete(op));
+        cx.apply(self.key.clone(), update, UpdateWaiter::RescueDelete(op));
         true
     }
 }

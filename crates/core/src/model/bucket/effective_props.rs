@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use super::numbers::{NumberProp, Numbers};
 use super::props::{Bucket, Props};
 use super::quorum::Quorum;
 use super::types::Datatype;
@@ -33,11 +34,15 @@ pub struct EffectiveProps {
     pub datatype: Option<Datatype>,
     pub hll_precision: u8,
     pub write_once: bool,
-    /// The time to live of a write in seconds, or 0 for no expiry.
-    pub ttl: u32,
+    pub numbers: Numbers,
 }
 
 impl EffectiveProps {
+    /// Returns the time to live of a write in seconds, or 0 for no expiry.
+    pub fn ttl(&self) -> u32 {
+        self.numbers.or_default(NumberProp::Ttl)
+    }
+
     /// Returns these properties, overridden by those that are set in `props`.
     #[must_use]
     pub fn with(&self, props: &Props) -> Self {
@@ -55,7 +60,7 @@ impl EffectiveProps {
             datatype: props.datatype.or(self.datatype),
             hll_precision: props.hll_precision.unwrap_or(self.hll_precision),
             write_once: props.write_once.unwrap_or(self.write_once),
-            ttl: props.ttl.unwrap_or(self.ttl),
+            numbers: props.numbers.over(self.numbers),
         }
     }
 

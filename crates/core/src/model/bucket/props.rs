@@ -9,6 +9,7 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::ops::RangeInclusive;
 
+use super::numbers::Numbers;
 use super::types::Datatype;
 use super::unknown_props::{OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_MAX, UnknownProps};
 use crate::model::bucket::quorum::Quorum;
@@ -99,9 +100,7 @@ pub struct Props {
     /// will do ([`Policy::OneValue`](crate::model::version::Policy::OneValue)). Fixed when the type is
     /// created.
     pub write_once: Option<bool>,
-    /// The default time to live of a write in seconds, or 0 for no expiry. Changing it affects only later
-    /// writes.
-    pub ttl: Option<u32>,
+    pub numbers: Numbers,
     /// Properties that Cartwheel stores but does not interpret.
     pub others: UnknownProps,
 }
@@ -193,7 +192,7 @@ impl Props {
             datatype: self.datatype.or(before.datatype),
             hll_precision: self.hll_precision.or(before.hll_precision),
             write_once: self.write_once.or(before.write_once),
-            ttl: self.ttl.or(before.ttl),
+            numbers: self.numbers.over(before.numbers),
             others: self.others.over(&before.others),
         }
     }
@@ -286,10 +285,11 @@ impl Props {
         check_quorum("node_confirms", self.node_confirms.map(Quorum::Count), 0..=n_val)
     }
 
-    /// Returns the uninterpreted properties as nodes send and store them. They include `ttl`, so that older
-    /// releases preserve it and compute the same digest.
+    /// Returns the uninterpreted properties as nodes send and store them. They include the `numbers`.
     pub fn encoded_others(&self) -> UnknownProps {
-        self.others.clone().with_ttl(self.ttl)
+        let mut others = self.others.clone();
+        self.numbers.add_to(&mut others);
+        others
     }
 
     /// Checks that the uninterpreted properties are within the limits for one bucket or bucket type.

@@ -2,7 +2,6 @@
 //! application, which can read them back.
 
 use alloc::collections::BTreeMap;
-use alloc::string::ToString;
 use alloc::vec::Vec;
 
 /// The maximum number of uninterpreted properties for one bucket or bucket type.
@@ -13,10 +12,6 @@ pub(crate) const OTHER_NAME_BYTES_MAX: usize = 128;
 pub(crate) const OTHERS_BYTES_MAX: usize = 2_048;
 /// The maximum total size of the names and values across all buckets and bucket types of a cluster.
 pub const OTHERS_BYTES_OF_ALL_MAX: usize = 256 << 10;
-
-/// Not valid UTF-8, so no client can set it. This ensures that a `ttl` property that an older release merely
-/// stored does not start deleting values after an upgrade.
-const TTL_NAME: &[u8] = b"\xffttl";
 
 /// The properties by name. Each value is the JSON text that was set, which the core does not parse.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,17 +44,8 @@ impl UnknownProps {
         self.0.iter().map(|(name, value)| name.len() + value.len()).sum()
     }
 
-    pub(super) fn with_ttl(mut self, ttl: Option<u32>) -> Self {
-        if let Some(ttl) = ttl {
-            self.0.insert(TTL_NAME.to_vec(), ttl.to_string().into_bytes());
-        }
-        self
-    }
-
-    /// Removes and returns the time to live added by [`Props::encoded_others`](super::Props::encoded_others).
-    pub fn take_ttl(&mut self) -> Option<u32> {
-        let value = self.0.remove(TTL_NAME)?;
-        str::from_utf8(&value).ok()?.parse().ok()
+    pub(super) fn remove(&mut self, name: &[u8]) -> Option<Vec<u8>> {
+        self.0.remove(name)
     }
 
     pub(super) fn longest_name(&self) -> usize {

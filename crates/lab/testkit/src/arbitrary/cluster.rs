@@ -1,6 +1,7 @@
 //! Generators for cluster states.
 
 use super::*;
+use cartwheel_core::bucket::{NUMBER_PROPS, Numbers};
 
 pub(super) fn share(g: &mut Gen) -> Share {
     Share {
@@ -179,6 +180,14 @@ pub(super) fn props_of_bucket(g: &mut Gen, n: u8) -> Props {
         others: (0..below(g, 4))
             .map(|index| (vec![index as u8], any(g)))
             .collect(),
-        ttl: option(g, any),
+        numbers: numbers(g),
     }
+}
+
+fn numbers(g: &mut Gen) -> Numbers {
+    let mut numbers = Numbers::default();
+    for spec in NUMBER_PROPS {
+        numbers[spec.prop] = option(g, any);
+    }
+    numbers
 }

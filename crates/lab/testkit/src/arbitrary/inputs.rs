@@ -256,7 +256,7 @@ fn span(g: &mut Gen) -> Duration {
 
 pub(super) fn config(g: &mut Gen) -> Config {
     let policies = [Policy::KeepSiblings, Policy::LastWriteWins, Policy::OneValue];
-    Config {
+    let mut config = Config {
         contact: contact(g),
         founders: list(g, node),
         shares: list(g, |g| (node(g), share(g))).into_iter().collect(),
@@ -266,49 +266,17 @@ pub(super) fn config(g: &mut Gen) -> Config {
         policy: *g.choose(&policies).expect("the list is not empty"),
         read_policy: option(g, |g| option(g, span).filter(|after| !after.is_zero()))
             .map_or(ReadPolicy::AllAtOnce, |after| ReadPolicy::Hedged { after }),
-        request_timeout: span(g),
-        replica_timeout: span(g),
-        forward_timeout: span(g),
-        suspect_after: any(g),
-        swim_interval: span(g),
-        probe_interval: span(g),
-        hint_interval: span(g),
-        hint_batch_max: any(g),
-        hint_bytes_max: any(g),
-        anti_entropy_interval: span(g),
-        gossip_interval: span(g),
-        start_wait: span(g),
-        handoff_interval: span(g),
-        handoff_batch_max: any(g),
-        reap_after: option(g, span),
-        background_latency_target: option(g, span),
-        background_window: span(g),
-        background_rate_min: any(g),
-        background_rate_max: any(g),
-        background_pause_factor: any(g),
-        past_entries_max: any(g),
-        requests_max: any(g),
-        storage_inflight_max: any(g),
-        request_memory_max: any(g),
-        siblings_bytes_max: option(g, any),
-        data_type_bytes_max: option(g, any),
-        digest_reply_bytes_min: option(g, any),
         repair: RepairMechanisms {
             anti_entropy: any(g),
             read_repair: any(g),
             hints: any(g),
         },
-        expiry_interval: option(g, span),
-        fallbacks_fill_reads: any(g),
-        founding_wait: span(g),
-        is_new_cluster: any(g),
-        leave_wait: span(g),
-        storage_wait_max: option(g, span),
-        tombstone_retention: option(g, span),
-        keeps_inventory: any(g),
-        compares_clocks: any(g),
         ..Config::new(node(g), ring(g))
+    };
+    for setting in Config::SETTINGS {
+        (setting.set)(&mut config, option(g, any));
     }
+    config
 }
 
 pub(super) fn boot(g: &mut Gen) -> Boot {

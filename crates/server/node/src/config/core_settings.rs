@@ -35,7 +35,7 @@ impl CoreSetting<u64> for Duration {
     }
 
     fn file_value(&self) -> Option<u64> {
-        Some(self.as_millis() as u64)
+        Some(self.as_nanos().div_ceil(1_000_000) as u64)
     }
 }
 
@@ -51,12 +51,12 @@ impl CoreSetting<u64> for Option<Duration> {
 }
 
 /// Declares the struct of the file. A key followed by `=> field` sets that field of the core's `Config`,
-/// which also provides its default.
+/// which also provides its default and range. `where` gives the range of another key.
 macro_rules! config_file {
     (
         $(#[$attribute:meta])*
         pub struct $name:ident {
-            $($(#[$key_attribute:meta])* pub $key:ident: $type:ty $(=> $field:ident)?,)*
+            $($(#[$key_attribute:meta])* pub $key:ident: $type:ty $(=> $field:ident)? $(where $range:expr)?,)*
         }
     ) => {
         $(#[$attribute])*
@@ -65,13 +65,26 @@ macro_rules! config_file {
         }
 
         impl $name {
+            /// The fields of the core's `Config` that a file can set.
+            pub const CORE_SETTINGS: &[&str] = &[$($(stringify!($field),)?)*];
+
+            fn check_ranges(&self) -> Result<(), ConfigError> {
+                $(
+                    $(let setting = Setting::named(stringify!($field)).expect("the field has a tag");
+                    check_range(stringify!($key), json!(self.$key).as_u64(), setting.range())?;)?
+                    $(check_range(stringify!($key), json!(self.$key).as_u64(), $range)?;)?
+                )*
+                Ok(())
+            }
+
             fn copy_to(&self, core: &mut Config) {
                 $($(if let Some(value) = self.$key {
                     core.$field.set(value);
                 })?)*
             }
 
-            fn copy_from(&mut self, core: &Config) {
+            /// States the settings of `core`.
+            pub fn copy_from(&mut self, core: &Config) {
                 $($(self.$key = core.$field.file_value();)?)*
             }
         }

@@ -146,7 +146,7 @@ impl<'a> Query<'a> {
         let Some(text) = self.text("ttl").filter(|text| *text != "default") else {
             return Ok(None);
         };
-        let allowed = crate::props::TTL_ALLOWED;
+        let allowed = cartwheel_core::bucket::NumberProp::Ttl.spec().expected;
         text.parse().map(Some).map_err(|_| Refusal::Parameter {
             name: "ttl",
             value: text.to_owned(),

@@ -4,15 +4,15 @@
 //! probably meant to have an effect is refused: a bucket with `tll` would keep its sessions for ever.
 
 use cartwheel_core::AdminOp;
-use cartwheel_core::bucket::Props;
+use cartwheel_core::bucket::{NUMBER_PROPS, Props};
 use http::HeaderValue;
 use serde_json::{Map, Value};
 
 use super::error::PropertyError;
 use crate::http::Response;
 
-/// The properties that have an effect, or that are refused unless they have their default.
-const EFFECTIVE: [&str; 18] = [
+/// Those of Riak's properties that have an effect, or that are refused unless they have their default.
+const EFFECTIVE: [&str; 17] = [
     "allow_mult",
     "basic_quorum",
     "consistent",
@@ -28,7 +28,6 @@ const EFFECTIVE: [&str; 18] = [
     "precommit",
     "pw",
     "r",
-    "ttl",
     "w",
     "write_once",
 ];
@@ -87,7 +86,7 @@ const SUFFIXES: [&str; 16] = [
 
 /// Fails if the property `name` has no effect, but was probably meant to have one.
 pub fn check_name(name: &str) -> Result<(), PropertyError> {
-    if EFFECTIVE.contains(&name) || SHOWN.contains(&name) {
+    if effective().any(|known| known == name) || SHOWN.contains(&name) {
         return Ok(());
     }
     if name == "props" {
@@ -108,7 +107,7 @@ pub fn check_name(name: &str) -> Result<(), PropertyError> {
 
 /// Fails if `fields`, the JSON object around `props`, has a property that belongs inside.
 pub fn check_beside_props(fields: &Map<String, Value>) -> Result<(), PropertyError> {
-    match fields.keys().find(|name| EFFECTIVE.contains(&name.as_str())) {
+    match fields.keys().find(|name| effective().any(|known| known == *name)) {
         Some(name) => Err(PropertyError::ours(
             name,
             "it would have no effect; move it into props",
@@ -136,8 +135,7 @@ fn meant_by(name: &str) -> Option<&'static str> {
         }
     }
 
-    EFFECTIVE
-        .into_iter()
+    effective()
         .filter(|known| is_misspelling(name, &simplified(known)))
         .min_by_key(|known| strsim::damerau_levenshtein(name, &simplified(known)))
 }
@@ -187,6 +185,12 @@ pub fn describe_ignored_props(props: &Props) -> Option<String> {
     Some(format!("stored, but ignored: {}", ignored.join(", ")))
 }
 
+fn effective<'a>() -> impl Iterator<Item = &'a str> {
+    EFFECTIVE
+        .into_iter()
+        .chain(NUMBER_PROPS.iter().map(|spec| spec.name))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -218,7 +222,7 @@ mod tests {
     fn the_names_of_riak_and_of_applications_are_accepted() {
         let names = "backend search search_index stat_tracked aae_tree_exclude ddl custom my x id url owner \
                      database cache_ttl key default type write_log";
-        for name in names.split(' ').chain(EFFECTIVE).chain(SHOWN) {
+        for name in names.split(' ').chain(effective()).chain(SHOWN) {
             assert_eq!(check_name(name), Ok(()));
         }
     }

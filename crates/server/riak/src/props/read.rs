@@ -1,11 +1,11 @@
 //! Parses and validates the properties that a client sets.
 
 use cartwheel_core::Quorum;
-use cartwheel_core::bucket::{Datatype, Props};
+use cartwheel_core::bucket::{Datatype, NumberSpec, Props};
 use serde_json::{Map, Value};
 
 use super::error::PropertyError;
-use super::{TTL_ALLOWED, fixed_props, ignored};
+use super::{fixed_props, ignored};
 use crate::quorum;
 
 const NOT_A_QUORUM: &str = "not_valid_quorum";
@@ -51,7 +51,9 @@ fn set(props: &mut Props, name: &str, value: &Value, n: u8) -> Result<(), Proper
         "write_once" => props.write_once = Some(boolean(name, value)?),
         "datatype" => props.datatype = Some(datatype(value)?),
         "hll_precision" => props.hll_precision = Some(precision(value)?),
-        "ttl" => props.ttl = Some(ttl(value)?),
+        _ if let Some(spec) = NumberSpec::named(name) => {
+            props.numbers[spec.prop] = Some(number(spec, value)?)
+        }
         "consistent" if boolean(name, value) == Ok(false) => {}
         "consistent" => return Err(PropertyError::ours(name, "strong consistency is not implemented")),
         // These fields describe the bucket or the bucket type. They cannot be set.
@@ -174,7 +176,12 @@ fn precision(value: &Value) -> Result<u8, PropertyError> {
     bits.ok_or_else(|| PropertyError::precision(value))
 }
 
-fn ttl(value: &Value) -> Result<u32, PropertyError> {
-    let seconds = value.as_u64().and_then(|seconds| u32::try_from(seconds).ok());
-    seconds.ok_or_else(|| PropertyError::ours("ttl", format!("ttl = {value}: expected {TTL_ALLOWED}")))
+fn number(spec: &NumberSpec, value: &Value) -> Result<u32, PropertyError> {
+    let NumberSpec {
+        name, max, expected, ..
+    } = spec;
+    let number = value.as_u64().and_then(|number| u32::try_from(number).ok());
+    number
+        .filter(|number| number <= max)
+        .ok_or_else(|| PropertyError::ours(name, format!("{name} = {value}: expected {expected}")))
 }

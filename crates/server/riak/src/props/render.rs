@@ -1,6 +1,6 @@
 //! Collects the properties of a bucket or a bucket type as a client reads them.
 
-use cartwheel_core::bucket::{EffectiveProps, Props};
+use cartwheel_core::bucket::{EffectiveProps, NUMBER_PROPS, NumberSpec, Props};
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Key, Quorum, Status};
@@ -126,13 +126,19 @@ fn add_optional_props(props: &Props, mut add: impl FnMut(&str, Value)) {
     if let Some(is_on) = props.write_once {
         add("write_once", json!(is_on));
     }
-    if let Some(seconds) = props.ttl {
-        add("ttl", json!(seconds));
+    for spec in NUMBER_PROPS {
+        if let Some(number) = props.numbers[spec.prop] {
+            add(spec.name, json!(number));
+        }
     }
 
-    // A `ttl` stored by an older release has no effect, but would take effect if a client sent it back.
-    for (name, _) in props.others.iter().filter(|(name, _)| *name != b"ttl") {
-        let name = String::from_utf8_lossy(name);
-        add(&name, stored_value(props, &name).unwrap_or(Value::Null));
+    // A `ttl` stored by an older release has no effect, but would take effect if a client sent it back. A name that is no
+    // text is a later release's number.
+    let names = props
+        .others
+        .iter()
+        .filter_map(|(name, _)| str::from_utf8(name).ok());
+    for name in names.filter(|name| NumberSpec::named(name).is_none()) {
+        add(name, stored_value(props, name).unwrap_or(Value::Null));
     }
 }

@@ -1,7 +1,7 @@
 //! The properties of buckets and bucket types: the message `WrittenProps` of cluster.proto.
 
 use cartwheel_core::bucket::{
-    Bucket, BucketType, Datatype, OTHERS_MAX, PROPS_NAME_BYTES_MAX, Props, UnknownProps,
+    Bucket, BucketType, Datatype, Numbers, OTHERS_MAX, PROPS_NAME_BYTES_MAX, Props, UnknownProps,
 };
 use cartwheel_core::membership::Register;
 
@@ -31,7 +31,7 @@ impl Layout for Props {
             datatype,
             hll_precision,
             write_once,
-            ttl: _,
+            numbers: _,
             others: _,
         } = self;
         put_fields! {
@@ -69,7 +69,7 @@ impl Layout for Props {
             datatype,
             hll_precision,
             write_once,
-            ttl: others.take_ttl(),
+            numbers: Numbers::take_from(&mut others),
             others,
         })
     }

@@ -379,7 +379,7 @@ impl ExpiryOracle {
         let status = snapshot
             .status(node)
             .filter(|status| status.serves() && !status.awaits_clocks(now));
-        let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl > 0);
+        let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl() > 0);
 
         let lifetime = self.lifetimes.get_or_insert_with(write, || Lifetime {
             began_ns,

@@ -83,7 +83,7 @@ impl Features {
         if options.condition.is_some() {
             features |= Feature::Condition.bit();
         }
-        if writes_value && options.ttl.unwrap_or(props.ttl) > 0 {
+        if writes_value && options.ttl.unwrap_or(props.ttl()) > 0 {
             features |= Feature::Expiry.bit();
         }
         if props.policy != Policy::KeepSiblings {

@@ -3,6 +3,7 @@
 //! The core does not interpret users. Here a user is an entry of two bytes, for its password and its groups, and a
 //! grant is an empty entry. No key is in the buckets, so their properties do not affect the workload.
 
+use cartwheel_core::bucket::NumberProp;
 use cartwheel_core::bucket::{Bucket, Datatype, Props, UnknownProps};
 use cartwheel_core::id::CallId;
 use cartwheel_core::membership::{Cluster, MetadataChanges, MetadataValue, PlanError};
@@ -331,7 +332,7 @@ fn draw_property(stream: &mut Stream, scenario: &ScenarioFile) -> Props {
         12 | 13 => {
             props.others = UnknownProps::from_iter([(b"own".to_vec(), number.to_string().into_bytes())]);
         }
-        _ => props.ttl = Some(number),
+        _ => props.numbers[NumberProp::Ttl] = Some(number),
     }
     props
 }

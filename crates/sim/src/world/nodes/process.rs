@@ -1,27 +1,22 @@
 //! The simulated process of a node: its protocol core, disk and clocks.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
-use cartwheel_core::flaw::Flaw;
-use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::id::StoreId;
 use cartwheel_core::membership::MemberStatus;
-use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::time::Instant;
-use cartwheel_core::{Config, Node, RepairMechanisms, Status};
+use cartwheel_core::{Config, Node, Status};
 
 use super::connections::Connections;
+use crate::scenario::ClockSpec;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{ClockSpec, Span};
 use crate::streams::{Component, Stream, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::world::clock::{Clock, PeerClocks};
 use crate::world::disk::device::Device;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::disk::{Disk, Limits};
-
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One node and its machine, across all restarts.
 #[derive(Debug)]
@@ -215,90 +210,6 @@ fn draw_clock(spec: &ClockSpec, stream: &mut Stream) -> Clock {
     }
 }
 
-/// Returns the settings of the first node. The others differ only in their ID.
-pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> Config {
-    let keys = &scenario.cluster;
-    let mut config = base_config(scenario, ring);
-    config.fallbacks_fill_reads = keys.fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
-    config.request_memory_max = keys.puts_remembered_max.unwrap_or(config.request_memory_max);
-    let queue = scenario.network.link_limits();
-    config.fit_send_queue(queue.messages_max, queue.bytes_max);
-    config.founding_wait = keys.founding_wait.map_or(Duration::ZERO, Span::duration);
-    config.keeps_inventory = keys.keeps_inventory.unwrap_or(false);
-    config.truncates_histories = keys.truncates_histories.unwrap_or(keys.past_entries_max < 10);
-    config.reap_limits = keys.reap_limits();
-    if let Some(chance) = keys.read_repair_chance {
-        config.read_repairs_per_million = (chance.value() * 1e6).round() as u32;
-    }
-
-    if let Some(wait) = keys.storage_wait_max {
-        config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
-    }
-    if scenario.flaw == Some(Flaw::OverloadFeedsItself) {
-        config.storage_wait_max = None;
-    }
-
-    config.tombstone_retention = keys
-        .tombstone_retention
-        .filter(|retention| !retention.is_zero())
-        .map(Span::duration);
-    if config.tombstone_retention.is_some() {
-        config.expiry_interval = Some(EXPIRY_INTERVAL);
-    }
-    config
-}
-
-fn base_config(scenario: &ScenarioFile, ring: Ring) -> Config {
-    let cluster = &scenario.cluster;
-    let mut implied = Config::new(NodeId(1), ring);
-    implied.set_request_timeout(cluster.request_timeout.duration());
-
-    // A scenario has no keys for these settings. Its clients use no load balancer.
-    implied.leave_wait = Duration::ZERO;
-    if !scenario.has_real_defaults() {
-        implied.probe_interval = cluster.hint_interval.duration();
-        implied.handoff_interval = cluster.hint_interval.duration();
-        implied.start_wait = cluster.gossip_interval.duration();
-        implied.expiry_interval = scenario.expiry.as_ref().map(|_| EXPIRY_INTERVAL);
-        implied.compares_clocks = scenario.expiry.is_some();
-    }
-
-    Config {
-        founders: (1..=u64::from(cluster.nodes)).map(NodeId).collect(),
-        shares: scenario.founders_shares(),
-        n: cluster.n,
-        r: cluster.r.0,
-        w: cluster.w.0,
-        policy: scenario.policy(),
-        read_policy: scenario.read_policy(),
-        replica_timeout: cluster.replica_timeout.duration(),
-        forward_timeout: cluster.replica_timeout.duration(),
-        suspect_after: cluster.suspect_after,
-        hint_interval: cluster.hint_interval.duration(),
-        anti_entropy_interval: cluster.anti_entropy_interval.duration(),
-        past_entries_max: cluster.past_entries_max,
-        hint_bytes_max: cluster.hint_bytes_max,
-        siblings_bytes_max: cluster.siblings_bytes_max,
-        data_type_bytes_max: cluster.data_type_bytes_max,
-        digest_reply_bytes_min: Some(cluster.digest_reply_bytes_min.into()),
-        swim_interval: cluster.swim_interval.duration(),
-        gossip_interval: cluster.gossip_interval.duration(),
-        reap_after: (!cluster.reap_after.is_zero()).then(|| cluster.reap_after.duration()),
-        background_latency_target: cluster.background_latency_target.0.map(Span::duration),
-        background_window: cluster.background_window.duration(),
-        background_rate_min: cluster.background_rate_min,
-        background_rate_max: cluster.background_rate_max,
-        background_pause_factor: cluster.background_pause_factor,
-        repair: RepairMechanisms {
-            anti_entropy: cluster.anti_entropy,
-            read_repair: cluster.read_repair,
-            hints: cluster.hints,
-        },
-        flaw: scenario.flaw,
-        ..implied
-    }
-}
-
 /// The times until which faults keep a process from running.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Downtime {
@@ -317,25 +228,5 @@ impl Downtime {
     /// Returns whether a running process is neither paused nor in a crash loop.
     pub fn is_steady(&self, now_ns: u64) -> bool {
         self.paused_until_ns.max(self.crash_loop_until_ns) <= now_ns
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn optional_keys_replace_the_defaults_of_a_node() {
-        let with = |keys: &str| {
-            let scenario: ScenarioFile = format!("[cluster]\nnodes = 3\n{keys}").parse().unwrap();
-            config(&scenario, scenario.first_ring().unwrap())
-        };
-        assert!(with("").fallbacks_fill_reads && !with("fallbacks_fill_reads = false").fallbacks_fill_reads);
-        assert_eq!(with("").storage_wait_max, Some(with("").request_timeout / 5));
-        assert_eq!(
-            with("storage_wait_max = '7ms'").storage_wait_max,
-            Some(Span::from_ms(7).duration())
-        );
-        assert_eq!(with("storage_wait_max = '0s'").storage_wait_max, None);
     }
 }

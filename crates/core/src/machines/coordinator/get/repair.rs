@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::replica_read::ReplicaRead;
 use super::{Get, GetCaller, Gets};
 use crate::env::cx::Cx;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::io::boundary::ReadOptions;
 use crate::io::boundary::event::Event;
 use crate::io::quorum::{GetNeeds, Needs, Role};
@@ -107,7 +107,7 @@ impl Get {
                 policy: self.policy,
                 writer: Some(cx.startup.writer(cx.env, &key)),
             };
-            cx.apply(key, update, Waiter::Ignored);
+            cx.apply(key, update, UpdateWaiter::Ignored);
         } else {
             // The coordinator ignores the reply. If the repair fails, the next get repairs the home again.
             let op = cx.next_op();

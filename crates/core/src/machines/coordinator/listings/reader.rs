@@ -32,7 +32,7 @@ use super::cover::{Cover, Dispute};
 use super::findings::{Finding, Findings};
 use super::homes::MISTAKES_MAX;
 use crate::env::cx::Cx;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::Waiter;
 use crate::io::boundary::Answer;
 use crate::io::quorum::GetNeeds;
 use crate::io::storage::request::{IndexMatch, StorageOp};

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::env::cx::Cx;
-use crate::env::pending_storage::{LocalScan, Waiter};
+use crate::env::waiters::{LocalScan, Waiter};
 use crate::io::message::envelope::Message;
 use crate::io::storage::request::StorageOp;
 use crate::model::flaw::Flaw;

@@ -8,7 +8,7 @@ use alloc::sync::Arc;
 use super::plan::Assignment;
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
-use crate::env::pending_storage::LocalScan;
+use crate::env::waiters::LocalScan;
 use crate::io::message::envelope::Message;
 use crate::model::id::{NodeId, OpId};
 use crate::model::listing::{Entry, EntryPage, ListingMessage, Query, Scan};

@@ -7,7 +7,7 @@
 use super::Puts;
 use super::running::{NewState, Put};
 use crate::env::cx::Cx;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::io::quorum::Role;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
@@ -43,7 +43,7 @@ impl Put {
             self.request.needs.sloppy && !self.callers.is_empty() && self.slots.has_spare_copy(cx.me());
         if home == cx.me() || needs_vote || cx.may_store_hint(home, key) {
             let update = self.local_hint(cx, home);
-            cx.apply(key.clone(), update, Waiter::PutHint { op, home });
+            cx.apply(key.clone(), update, UpdateWaiter::PutHint { op, home });
         } else {
             self.slots.record_missing_hint(home);
         }
@@ -177,6 +177,6 @@ impl Puts {
             policy: cx.policy(&put.request.key),
             writer: Some(cx.startup.writer(cx.env, &put.request.key)),
         };
-        cx.apply(put.request.key.clone(), merge, Waiter::PutHint { op, home });
+        cx.apply(put.request.key.clone(), merge, UpdateWaiter::PutHint { op, home });
     }
 }

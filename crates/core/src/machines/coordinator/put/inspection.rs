@@ -7,7 +7,7 @@ use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
@@ -115,7 +115,7 @@ impl Put {
                 "a put has votes before its write is applied"
             );
             assert!(
-                node.may_await_store(|waiter| *waiter == Waiter::Put(op)),
+                node.may_await_update(|waiter| *waiter == UpdateWaiter::Put(op)),
                 "a put has neither a state nor a storage request"
             );
         }

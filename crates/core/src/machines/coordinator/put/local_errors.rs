@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::running::{NewState, Put};
 use super::{PutRequest, Puts, answer_caller};
 use crate::env::cx::{Caller, Cx};
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::reply::ClientError;
 use crate::model::datatype::Refusal;
@@ -114,7 +114,7 @@ impl Puts {
                 now: cx.cluster_time().for_deletes(),
                 policy: put.policy,
             };
-            cx.apply(key, expire, Waiter::Ignored);
+            cx.apply(key, expire, UpdateWaiter::Ignored);
             put.request.has_expired_values = true;
 
             let requests = put.take_callers(|_| true);

@@ -7,7 +7,7 @@ use super::running::{NewState, Put, WaitingCaller};
 use super::{PutRequest, Puts};
 use crate::env::cx::{Caller, Cx};
 use crate::env::peer_requests::Requester;
-use crate::env::pending_storage::Waiter;
+use crate::env::waiters::UpdateWaiter;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::record::Update;
@@ -81,7 +81,7 @@ impl Puts {
             policy: put.policy,
             writer: Some(cx.startup.writer(cx.env, &put.request.key)),
         };
-        cx.apply(put.request.key.clone(), update, Waiter::Put(op));
+        cx.apply(put.request.key.clone(), update, UpdateWaiter::Put(op));
         put.send_state(cx, op, state);
         self.insert(op, put);
     }

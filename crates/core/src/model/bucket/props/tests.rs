@@ -40,7 +40,7 @@ impl Arbitrary for Props {
                 .into_iter()
                 .map(|(a, b)| (vec![a % 4], vec![b]))
                 .collect(),
-            ttl: None,
+            numbers: Numbers::default(),
         }
     }
 }
@@ -343,7 +343,7 @@ fn a_merge_remembers_that_two_first_settings_had_different_homes() {
 
 fn with_ttl(seconds: u32) -> Props {
     Props {
-        ttl: Some(seconds),
+        numbers: Numbers::default().with(crate::bucket::NumberProp::Ttl, seconds),
         ..Props::default()
     }
 }

@@ -312,7 +312,7 @@ impl Replacement<'_> {
         let mut versions = state.versions().to_vec();
         for version in &mut versions {
             if self.has_default_expiry(version, held) {
-                version.expiry = Expiry::after(self.now, self.props.ttl);
+                version.expiry = Expiry::after(self.now, self.props.ttl());
             }
         }
         Siblings::from_versions(versions)

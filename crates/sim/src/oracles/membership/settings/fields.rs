@@ -3,6 +3,7 @@
 use std::fmt;
 
 use cartwheel_core::AdminOp;
+use cartwheel_core::bucket::NUMBER_PROPS;
 use cartwheel_core::bucket::{Bucket, Datatype, Props};
 use cartwheel_core::membership::Cluster;
 
@@ -60,12 +61,17 @@ pub fn written_by(op: &AdminOp, base: &Cluster) -> Vec<(Field, Value)> {
         }
         AdminOp::ResetProps { bucket } => {
             let all = properties(&Props::default());
-            writes.extend(all.map(|(name, _)| (Field::OfBucket(bucket.clone(), name), None)));
+            writes.extend(
+                all.into_iter()
+                    .map(|(name, _)| (Field::OfBucket(bucket.clone(), name), None)),
+            );
         }
         AdminOp::CreateType { name: owner, props } => {
             let all = properties(&with_defaults_of_types(props));
-            writes
-                .extend(all.map(|(name, value)| (Field::OfType(owner.clone(), name), unless_default(value))));
+            writes.extend(
+                all.into_iter()
+                    .map(|(name, value)| (Field::OfType(owner.clone(), name), unless_default(value))),
+            );
         }
         AdminOp::ActivateType { name } => writes.push((Field::Activation(name.clone()), Some(yes()))),
         AdminOp::SetMetadata { changes, .. } => {
@@ -108,7 +114,7 @@ fn unless_default(value: Value) -> Value {
     value.filter(|value| value != "Default")
 }
 
-fn properties(props: &Props) -> [(&'static str, Value); 16] {
+fn properties(props: &Props) -> Vec<(&'static str, Value)> {
     // This names every field, so that a new property does not compile until it is listed.
     let Props {
         n_val,
@@ -125,10 +131,10 @@ fn properties(props: &Props) -> [(&'static str, Value); 16] {
         datatype,
         hll_precision,
         write_once,
-        ttl,
+        numbers,
         others,
     } = props;
-    [
+    let mut all = vec![
         ("n_val", text(*n_val)),
         ("r", text(*r)),
         ("w", text(*w)),
@@ -143,12 +149,17 @@ fn properties(props: &Props) -> [(&'static str, Value); 16] {
         ("datatype", text(*datatype)),
         ("hll_precision", text(*hll_precision)),
         ("write_once", text(*write_once)),
-        ("ttl", text(*ttl)),
-        (
-            "own",
-            others.get(b"own").map(|json| json.escape_ascii().to_string()),
-        ),
-    ]
+    ];
+    all.extend(
+        NUMBER_PROPS
+            .iter()
+            .map(|spec| (spec.name, text(numbers[spec.prop]))),
+    );
+    all.push((
+        "own",
+        others.get(b"own").map(|json| json.escape_ascii().to_string()),
+    ));
+    all
 }
 
 fn text(value: Option<impl fmt::Debug>) -> Value {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cartwheel_core::bucket::NumberProp;
 use cartwheel_core::{AdminOp, Key};
 
 #[derive(Debug, Default)]
@@ -19,10 +20,14 @@ impl RequestedTtls {
     /// Records and returns the `ttl` that `op` sets.
     pub fn add(&mut self, op: &AdminOp) -> Option<u32> {
         let (bucket_type, bucket, ttl) = match op {
-            AdminOp::SetProps { bucket, props } => (&bucket.bucket_type, Some(&bucket.name), props.ttl?),
+            AdminOp::SetProps { bucket, props } => (
+                &bucket.bucket_type,
+                Some(&bucket.name),
+                props.numbers[NumberProp::Ttl]?,
+            ),
             AdminOp::ResetProps { bucket } => (&bucket.bucket_type, Some(&bucket.name), 0),
             AdminOp::CreateType { name, props } | AdminOp::SetTypeProps { name, props } => {
-                (name, None, props.ttl?)
+                (name, None, props.numbers[NumberProp::Ttl]?)
             }
             _ => return None,
         };
