@@ -168,7 +168,7 @@ pub fn scenario(layout: &Layout, event: &str, fault: &str, seed: u64) -> String 
 about = 'One ordinary event.'
 duration = '{}ms'
 settle = '10m'
-cluster = {{ defaults = 'real', keeps_inventory = true, nodes = {nodes}, spares = 1 }}
+cluster = {{ defaults = 'real', nodes = {nodes}, spares = 1 }}
 workload.cart = {{ clients = {CLIENTS}, carts = 1, think.exponential.mean = '200ms' }}
 workload.settings_every = '500ms'
 {}

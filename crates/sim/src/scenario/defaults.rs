@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn real_defaults_give_every_setting_of_a_real_node() {
-        let scenario = parse("defaults = 'real'\nkeeps_inventory = true");
+        let scenario = parse("defaults = 'real'");
         let mut real = real_node();
         let simulated = scenario.node_config(real.ring.clone());
         real.founders.clone_from(&simulated.founders);

@@ -23,7 +23,6 @@ impl ScenarioFile {
         if !self.has_real_defaults() {
             self.apply_simulator_defaults(&mut config);
         }
-        config.keeps_inventory = false;
         config.truncates_histories = keys.past_entries_max < 10;
         keys.apply_to(&mut config);
 
@@ -65,6 +64,7 @@ impl ScenarioFile {
         config.compares_clocks = self.expiry.is_some();
         config.founding_wait = Duration::ZERO;
         config.tombstone_retention = None;
+        config.keeps_inventory = false;
     }
 }
 

@@ -165,7 +165,7 @@ impl Plan {
 
         let text = format!(
             "duration = '{duration_ms}ms'\nsettle = '10m'
-             cluster = {{ defaults = 'real', keeps_inventory = true, nodes = {nodes}, n = {n}, spares = 1{throttle} }}
+             cluster = {{ defaults = 'real', nodes = {nodes}, n = {n}, spares = 1{throttle} }}
              workload.cart = {{ clients = {CLIENTS}, carts = 1, rate = {} }}
              workload.rate_changes = [{}]\nfault = [{}]\n{}",
             self.rate(0),
