@@ -5,6 +5,7 @@
 //! counts the optional and repeated fields on its path that are present, and its *repetition level* says which
 //! list it continues. The library's own assembly of rows rounds timestamps, and panics on some types.
 
+mod counts;
 mod leaf;
 mod pages;
 mod schema;

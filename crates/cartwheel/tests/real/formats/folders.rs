@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Node, wait_until, wait_until_all_are_connected};
 use crate::data_commands::{run, run_json};
 use crate::http::get;
 
-const RELEASES: [&str; 4] = ["1991d120", "be81804c", "e35d2f2a", "8bc4a11c"];
+const RELEASES: [&str; 5] = ["1991d120", "be81804c", "e35d2f2a", "8bc4a11c", "0.3.0"];
 /// The number of keys named `key-1`, `key-2` and so on.
 const NUMBERED_KEYS: usize = 40;
 
@@ -32,7 +32,12 @@ fn a_folder_that_lacks_one_member_of_three_is_verified_exported_and_restored() {
 
 #[test]
 fn incremental_backups_are_verified_exported_restored_and_continued() {
-    let release = "8bc4a11c";
+    for release in ["8bc4a11c", "0.3.0"] {
+        assert_is_continued(release);
+    }
+}
+
+fn assert_is_continued(release: &str) {
     let [first, second] = &nights(&unpacked_folders(release))[..] else {
         panic!("the folder has two backups");
     };

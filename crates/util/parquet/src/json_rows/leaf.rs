@@ -29,6 +29,7 @@ pub(super) fn open(column: &ColumnDescriptor, pages: Box<dyn PageReader>, meanin
     let pages = FlatPages {
         pages,
         level_max: column.max_rep_level(),
+        has_definitions: column.max_def_level() > 0,
         repetitions: sender,
     };
     let flat = ColumnDescriptor::new(

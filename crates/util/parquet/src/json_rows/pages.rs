@@ -10,6 +10,7 @@ use parquet::basic::Encoding;
 use parquet::column::page::{Page, PageMetadata, PageReader};
 use parquet::errors::{ParquetError, Result};
 
+use super::counts;
 use crate::guard::varint;
 
 /// The repetition levels of one page, each with the number of consecutive entries that have it.
@@ -76,6 +77,7 @@ impl Repetitions {
 pub(super) struct FlatPages {
     pub pages: Box<dyn PageReader>,
     pub level_max: i16,
+    pub has_definitions: bool,
     /// Gets the levels of each page that the library takes.
     pub repetitions: Sender<Repetitions>,
 }
@@ -124,6 +126,11 @@ impl PageReader for FlatPages {
                 .take_repetitions(&mut page)
                 .ok_or_else(|| ParquetError::General(why.into()))?;
             _ = self.repetitions.send(levels);
+        }
+        if !counts::are_plausible(&page, self.has_definitions) {
+            return Err(ParquetError::General(
+                "a page is damaged, or has too many values".into(),
+            ));
         }
         Ok(Some(page))
     }
