@@ -139,7 +139,7 @@ accept-cost reason:
 costs:
     CARTWHEEL_UPDATE=1 {{optimized}} --test drills -- --ignored costs::
 
-# Generate the Rust code of the .proto files again.
+# Generate the Rust code of Riak's .proto files again.
 [group("regenerate")]
 protos:
     cargo run --locked --manifest-path ci/protos/Cargo.toml

@@ -11,10 +11,9 @@ from pathlib import Path
 LAYERS = {
     "core": "model io env machines node",
     "sim": "util streams scenario report workload world trace oracles run explain search",
-    "server/store": "error system directory database layers engine worker lifecycle backup handle testing",
+    "server/store": "error system directory database layers engine worker lifecycle backup handle testing fuzzing",
     "server/node": (
-        "error runtime tasks planted_bugs util telemetry health config tls security peers admin metrics server"
-        " clients surveys http pb lifecycle fuzzing"
+        "error telemetry health config security admin metrics server clients surveys http pb lifecycle fuzzing"
     ),
 }
 DEFINED_AT_ROOT = {"BUILD", "COMMIT"}

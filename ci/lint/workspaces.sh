@@ -14,7 +14,7 @@ export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false
 # The node under madsim is a separate workspace too.
 (cd madsim && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings)
 
-# This generator's test fails if the code generated from a .proto file is out of date.
+# These tests fail if generated code or the core's codec disagrees with a .proto file.
 (cd ci/protos && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings && cargo test --quiet --locked)
 
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin

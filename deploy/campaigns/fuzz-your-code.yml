@@ -17,7 +17,7 @@ env:
   # Your test, after any commands that install its dependencies. For example:
   #   pip install pytest && pytest -rP
   #   npm ci && cartwheel fuzz -- node fuzz.mjs
-  #   cartwheel fuzz scenario.toml --seeds "$CARTWHEEL_SEEDS" --shard "$CARTWHEEL_SHARD" --budget 10m
+  #   cartwheel fuzz scenario.toml
   FUZZ_COMMAND: pip install pytest && pytest -rP
 jobs:
   # The wheel has both the command and the Python package. It is built once for each commit of Cartwheel.

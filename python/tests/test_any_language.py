@@ -125,3 +125,9 @@ def test_a_program_cannot_run_without_its_assertions():
     environment = {**os.environ, "PYTHONOPTIMIZE": "1"}
     result = subprocess.run([binary(), "fuzz", "--", *program], env=environment, capture_output=True, check=False)
     assert b"AssertionError: assertions are on" in result.stderr
+
+
+def test_keep_going_runs_every_seed_and_saves_one_failure_of_each_kind():
+    result = fuzz("fails", "--keep-going", "--shrink=1s", env={**os.environ, "CARTWHEEL_SEEDS": "4"})
+    assert result.returncode == 1 and "of 4 seeds failed, in 1 way." in result.stdout, result
+    assert len(list(Path("fuzz-failures").iterdir())) == 1

@@ -10,12 +10,11 @@ mod causes;
 mod failure;
 mod leftovers;
 mod page;
-mod plan;
 mod progress;
 mod repeats;
 mod replay_command;
 mod saved;
-mod seeds;
+mod search;
 mod shrinking;
 mod summary;
 pub mod verdict;
@@ -27,18 +26,16 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use cartwheel_campaign::{Plan, Request, Shard};
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::{Observers, ScenarioFile};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
-use self::plan::Plan;
 use self::progress::Progress;
 pub use self::saved::Owner;
-use self::seeds::{Runner, Seeds};
 pub use self::summary::Summary;
 use self::verdict::Kind;
 use crate::hostile::{self, Sizes};
@@ -66,6 +63,8 @@ pub struct Settings {
     pub seconds: Option<f64>,
     /// The number of this shard, starting at 1, and the number of shards.
     pub shard: Option<(u64, u64)>,
+    /// Whether to run all seeds, and report one failure of each kind.
+    pub keeps_going: bool,
     /// If set, every generated scenario is long, and begins with this many visits.
     pub visits_per_run: Option<u32>,
     pub owner: Owner,
@@ -85,6 +84,18 @@ pub struct Settings {
     pub directory: Option<PathBuf>,
     #[serde(skip)]
     pub flaw: Option<Flaw>,
+}
+
+impl Settings {
+    fn plan(&self) -> Result<Plan, String> {
+        Plan::new(&Request {
+            seeds: self.seeds.clone(),
+            has_default_seeds: self.has_default_seeds,
+            is_fresh: self.has_fresh_seeds,
+            seconds: self.seconds,
+            shard: self.shard.map_or(Shard::WHOLE, |(shard, of)| Shard { shard, of }),
+        })
+    }
 }
 
 /// A failed campaign: either a seed failed, or nothing could be checked. [`Display`](fmt::Display) prints the
@@ -130,7 +141,7 @@ struct Campaign<'a> {
 #[cfg(feature = "command")]
 pub fn validate(subject: &dyn Subject, settings: &Settings) -> Result<(), String> {
     check_visits(subject)?;
-    Plan::new(settings, |name| std::env::var(name).ok())?;
+    settings.plan()?;
     Campaign::new(subject, settings, &settings.scenario).map(drop)
 }
 
@@ -180,7 +191,7 @@ fn replay_or_search(subject: &dyn Subject, settings: &Settings) -> Result<Summar
         return campaign.progress.during(|| campaign.search(&Plan::only(seed)));
     }
 
-    let plan = Plan::new(settings, |name| std::env::var(name).ok())?;
+    let plan = settings.plan()?;
     let saved = run_saved(subject, settings)?;
     let mut summary = campaign.progress.during(|| campaign.search(&plan))?;
     summary.saved = saved;
@@ -388,59 +399,6 @@ impl<'a> Campaign<'a> {
         )
     }
 
-    /// Runs the seeds of `plan`, and reports the lowest one that fails.
-    fn search(&self, plan: &Plan) -> Result<Summary, Box<Failure>> {
-        let mut seeds = plan.own_seeds();
-        let Some(seed) = seeds.next() else {
-            return Ok(Summary::of_empty_shard(plan));
-        };
-        let first = self.run_first(seed)?;
-        if Kind::of(&first).is_some() {
-            return Err(self.explain(first));
-        }
-
-        let summary = Mutex::new(Summary::of(first, plan));
-        // A test must not fail merely because time ran out before each visit had its turn.
-        let may_end = || summary.lock().may_end_early(self.subject.definition());
-        let seeds = seeds.take_while(move |_| !(self.subject.is_stopped() || plan.is_over() && may_end()));
-        let queue = Mutex::new(Seeds::new(seeds));
-        let work =
-            |subject: &dyn Subject, runner| self.run_queued_seeds(subject, runner, plan, &queue, &summary);
-        std::thread::scope(|scope| {
-            let threads = (1..self.settings.threads).map(|_| self.subject);
-            for subject in threads.chain(self.subject.workers()) {
-                scope.spawn(move || work(subject, Runner::Worker));
-            }
-            work(self.subject, Runner::Main);
-        });
-        // A worker may have returned its seed after all the others finished.
-        work(self.subject, Runner::Main);
-
-        let Some(failed) = queue.lock().failed.take() else {
-            let mut summary = std::mem::take(&mut *summary.lock());
-            summary.warnings = self.warnings();
-            summary.has_default_scenarios = self.scenario.is_none();
-            return summary.checked(self.subject.definition());
-        };
-        Err(self.explain(self.with_story(failed)?))
-    }
-
-    /// Repeats a failed run, to see whether it replays and to record its story, which a command's run already has.
-    fn with_story(&self, failed: Outcome) -> Result<Outcome, Box<Failure>> {
-        let seed = failed.report.seed;
-        let scenario = self.scenario_of(seed);
-        if self.subject.definition().is_command {
-            self.compare(&failed, &self.run(&scenario, seed, Story::recording()));
-            return Ok(failed);
-        }
-
-        let outcome = self.run_twice(&scenario, seed)?;
-        if Kind::of(&outcome).is_none() {
-            return Err(self.outcomes_differ(seed));
-        }
-        Ok(outcome)
-    }
-
     fn warnings(&self) -> Vec<Warning> {
         let mut warnings = self.subject.warnings();
         if let Some(why) = self.why_inexact() {
@@ -452,43 +410,6 @@ impl<'a> Campaign<'a> {
             });
         }
         warnings
-    }
-
-    /// Runs seeds from `queue` and adds them to `summary`, until `subject` quits or the queue ends. After a
-    /// failure, the queue yields only lower seeds.
-    fn run_queued_seeds(
-        &self,
-        subject: &dyn Subject,
-        runner: Runner,
-        plan: &Plan,
-        queue: &Mutex<Seeds<impl Iterator<Item = u64>>>,
-        summary: &Mutex<Summary>,
-    ) {
-        let goal = plan
-            .count()
-            .map(|count| format!(" of {count}"))
-            .unwrap_or_default();
-        loop {
-            // A `while let` would hold the lock during the run.
-            let Some(seed) = queue.lock().take(runner) else {
-                return;
-            };
-
-            let scenario = self.scenario_of(seed);
-            let outcome = self.run_in(subject, &scenario, seed, Story::default(), Variation::None);
-            if subject.has_quit() {
-                queue.lock().put_back(seed);
-                return;
-            }
-            if Kind::of(&outcome).is_some() {
-                queue.lock().fail(outcome);
-                continue;
-            }
-
-            let mut summary = summary.lock();
-            summary.add(outcome);
-            self.progress.set(format!("{}{goal} seeds", summary.seeds));
-        }
     }
 
     fn replay(&self, file: &Path) -> Result<Summary, Box<Failure>> {

@@ -9,7 +9,7 @@ mod shape;
 mod visit_faults;
 
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::{AppVisit, Fault, Span, Stall};
+use cartwheel_sim::scenario::{AppVisit, Fault, FaultKind, Span, Stall};
 use cartwheel_sim::streams::Draws;
 use toml::{Table, Value, toml};
 
@@ -300,37 +300,42 @@ impl Generator<'_> {
 
         let faults = match self.draws.below(13) {
             // Both sides stay available, which causes siblings and stale reads.
-            0..=3 => vec![Fault::Partition { at, lasts, side }],
-            4 => vec![Fault::OneWay {
+            0..=3 => vec![Fault::lasting(at, lasts, FaultKind::Partition { side })],
+            4 => vec![Fault::lasting(
                 at,
                 lasts,
-                from: others,
-                to: side,
-            }],
+                FaultKind::OneWay {
+                    from: others,
+                    to: side,
+                },
+            )],
             // Reads succeed, and writes take effect despite timing out.
-            5 | 6 => each(all, &|node| Fault::DiskStall {
-                at,
-                lasts,
-                node,
-                what: Stall::Syncs,
+            5 | 6 => each(all, &|node| {
+                Fault::new(at, lasts, node, FaultKind::DiskStall { what: Stall::Syncs })
             }),
-            7 => vec![Fault::DropAcks {
+            7 => vec![Fault::lasting(
                 at,
                 lasts,
-                from: all.clone(),
-                to: all,
-            }],
-            8 => vec![Fault::PowerCut { at, lasts }],
-            9 => each(all, &|node| Fault::Pause { at, lasts, node }),
-            10 => each(all, &|node| Fault::DiskFull { at, lasts, node }),
+                FaultKind::DropAcks {
+                    from: all.clone(),
+                    to: all,
+                },
+            )],
+            8 => vec![Fault::lasting(at, lasts, FaultKind::PowerCut)],
+            9 => each(all, &|node| Fault::new(at, lasts, node, FaultKind::Pause)),
+            10 => each(all, &|node| Fault::new(at, lasts, node, FaultKind::DiskFull)),
             // Connections break in the middle of requests.
-            11 if lasts <= Span::from_us(12 * SECOND) => each(all, &|node| Fault::CrashLoop {
-                at,
-                lasts,
-                node,
-                every: Span::from_ms(150),
+            11 if lasts <= Span::from_us(12 * SECOND) => each(all, &|node| {
+                Fault::new(
+                    at,
+                    lasts,
+                    node,
+                    FaultKind::CrashLoop {
+                        every: Span::from_ms(150),
+                    },
+                )
             }),
-            _ => each(others, &|node| Fault::Kill { at, lasts, node }),
+            _ => each(others, &|node| Fault::new(at, lasts, node, FaultKind::Kill)),
         };
         self.faults.extend(faults);
     }
@@ -445,7 +450,7 @@ mod tests {
     fn many_runs_begin_no_visit_after_their_last_outage_has_begun() {
         let ends_in_outage = |drawn: &&ScenarioFile| {
             let last = drawn.app_visit.last().unwrap().at;
-            drawn.fault.iter().any(|fault| fault.at() >= last)
+            drawn.fault.iter().any(|fault| fault.at >= last)
         };
         assert!(
             default_scenarios(&["add".into()])

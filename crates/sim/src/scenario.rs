@@ -48,11 +48,11 @@ use serde::{Deserialize, Serialize};
 pub use self::by_path::Setting;
 pub use self::counter::Counter;
 pub use self::expect::ExpectSpec;
-pub use self::faults::{DiskDamage, Fault, Stall, Trigger};
+pub use self::faults::{DiskDamage, Fault, FaultKind, Stall, Trigger};
 pub use self::file::ScenarioFile;
 pub use self::fork::Fork;
 pub use self::invariant::Invariant;
-pub use self::nemesis::{FaultKind, NemesisSpec};
+pub use self::nemesis::{NemesisSpec, RandomFault};
 pub use self::suggestions::sections_with;
 pub use self::vocabulary::spellings_of;
 

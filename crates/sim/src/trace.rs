@@ -5,7 +5,6 @@ mod chrome;
 pub(crate) mod close_ups;
 mod datatype;
 pub(crate) mod describe;
-pub(crate) mod fault_name;
 pub(crate) mod fields;
 mod format;
 mod jsonl;
@@ -24,7 +23,6 @@ pub use self::describe::{fault as fault_in_words, text_of};
 pub(crate) use self::describe::{
     request_name, siblings as siblings_in_words, value as value_in_words, version as version_in_words,
 };
-pub use self::fault_name::fault_name;
 pub use self::format::{Format, TraceWriter, UnknownFormat};
 pub use self::merge::{MergedTrace, TraceFilter, TraceMerger};
 pub use self::recording::Recording;

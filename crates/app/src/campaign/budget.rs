@@ -6,7 +6,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use super::{Campaign, plan};
+use cartwheel_campaign::time_since_deadline;
+
+use super::Campaign;
 
 /// About a quarter of what one core simulates for a simple application in Python.
 const EVENTS_PER_SECOND: f64 = 100_000.0;
@@ -28,7 +30,7 @@ impl Campaign<'_> {
         Budget {
             events: &self.events,
             events_max: self.events.load(Ordering::Relaxed).saturating_add(events),
-            end: Instant::now().checked_add(time.saturating_sub(plan::time_since_deadline())),
+            end: Instant::now().checked_add(time.saturating_sub(time_since_deadline())),
         }
     }
 }

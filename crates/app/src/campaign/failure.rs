@@ -140,7 +140,7 @@ impl Campaign<'_> {
     }
 
     /// Returns the reason if the run ended because the application cannot be simulated.
-    fn breakdown_in(&self, outcome: &Outcome) -> Option<String> {
+    pub(super) fn breakdown_in(&self, outcome: &Outcome) -> Option<String> {
         let blame = outcome.mistake.as_ref()?;
         self.subject
             .breakdown()

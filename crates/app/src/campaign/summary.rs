@@ -5,14 +5,13 @@ mod untested;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use cartwheel_sim::fuzz::Shard;
+use cartwheel_campaign::{Plan, Shard};
 use cartwheel_sim::report::{CheckResult, Judgement};
 use cartwheel_sim::scenario::Invariant;
 use cartwheel_sim::text::row;
 use cartwheel_sim::words::counted;
 use serde::Serialize;
 
-use super::plan::Plan;
 use super::verdict::PROMISES;
 use crate::gateway::Traffic;
 use crate::met::Met;

@@ -10,6 +10,7 @@
 
 mod circumstances;
 mod dropped;
+mod fates;
 mod finding;
 mod listings;
 mod merges;

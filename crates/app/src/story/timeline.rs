@@ -52,7 +52,7 @@ impl Story {
     /// Formats the timeline, together with the faults that `scenario` lists.
     pub fn text(&self, scenario: &ScenarioFile, focus: &Focus) -> String {
         let faults = scenario.fault.iter().map(|fault| Line {
-            at_ns: fault.at().ns(),
+            at_ns: fault.at.ns(),
             who: "fault".into(),
             text: fault_in_words(fault),
             topic: Topic::Fault,

@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cartwheel_app::Visit;
-use cartwheel_client::{Context, Error};
+use cartwheel_client::Context;
 
 /// All visits that begin within one such period race at its end.
 const PERIOD_MS: u64 = 500;
 
-/// The numbers of callers and winners, by key and by the context that they required.
+/// A key, and the context that its callers required.
+type Prize = (u64, Option<Vec<u8>>);
+
 #[derive(Default)]
-pub struct Races(RefCell<BTreeMap<(u64, Option<Vec<u8>>), Race>>);
+pub struct Races(RefCell<BTreeMap<Prize, Race>>);
 
 #[derive(Default)]
 struct Race {
@@ -28,7 +30,7 @@ impl Races {
         self.count(
             round,
             None,
-            bucket.put(key.clone(), "first").if_none_match().await.map(drop),
+            bucket.put(key.clone(), "first").if_none_match().await.is_ok(),
         );
 
         let Some(context) = bucket
@@ -44,16 +46,16 @@ impl Races {
             .put(key, "second")
             .context(context.clone())
             .if_not_modified();
-        self.count(round, Some(context), put.await.map(drop));
+        self.count(round, Some(context), put.await.is_ok());
     }
 
-    fn count(&self, key: u64, required: Option<Context>, result: Result<(), Error>) {
+    fn count(&self, key: u64, required: Option<Context>, has_won: bool) {
         let mut races = self.0.borrow_mut();
         let race = races
             .entry((key, required.map(|context| context.0.to_vec())))
             .or_default();
         race.callers += 1;
-        race.winners += u32::from(result.is_ok());
+        race.winners += u32::from(has_won);
         assert!(race.winners <= 1, "two callers have won the key {key}");
     }
 

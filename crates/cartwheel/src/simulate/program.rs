@@ -9,7 +9,6 @@ use cartwheel_app::tools::{DEFAULT_SCENARIO, Options, Owner, Settings, fuzz_comm
 use cartwheel_cli::build::warn_if_slow;
 use cartwheel_cli::files;
 use cartwheel_cli::output::{CommandResult, print_line, success_if, to_json};
-use cartwheel_lab::arguments::Seeds;
 use cartwheel_lab::fuzz::{Args, github, junit};
 use cartwheel_lab::{scenario, watch};
 use serde_json::json;
@@ -108,12 +107,15 @@ fn settings(args: &Args) -> Result<Settings> {
         args.program.crashes,
         scenario_text.as_ref().unwrap_or(&text)
     );
+    let request = args.request();
     Ok(Settings {
         scenario: path.into(),
         scenario_text,
-        seeds: args.seeds(),
-        has_default_seeds: !matches!(args.seeds, Some(Seeds::Range(_))),
-        seconds: args.budget.map(|budget| budget.as_secs_f64()),
+        seeds: request.seeds,
+        has_default_seeds: request.has_default_seeds,
+        has_fresh_seeds: request.is_fresh,
+        seconds: request.seconds,
+        keeps_going: args.keep_going,
         shard: args.shard.map(|shard| (shard.shard, shard.of)),
         visits_per_run: args.program.visits_per_run,
         owner: Owner {

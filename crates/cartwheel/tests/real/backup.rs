@@ -230,10 +230,10 @@ fn a_corrupted_backup_is_rejected_with_the_damaged_path() {
     let damages: [(&str, Damage); 7] = [
         ("layers", |dir| change(&first_layer(dir), |bytes| bytes[30] ^= 1)),
         ("layers", |dir| {
-            change(&first_layer(dir), |bytes| bytes.truncate(30))
+            change(&first_layer(dir), |bytes| bytes.truncate(30));
         }),
         ("layers", |dir| {
-            fs::remove_file(first_layer(dir)).expect("removed")
+            fs::remove_file(first_layer(dir)).expect("removed");
         }),
         ("layers/index", |file| change(file, |bytes| bytes[60] ^= 1)),
         ("identity", |file| change(file, |bytes| bytes[60] ^= 1)),

@@ -46,12 +46,14 @@ fn a_few_histories_match_the_model() {
         for &seed in seeds {
             let mut history = History::new(&mut cluster, seed);
             if catch_unwind(AssertUnwindSafe(|| history.play())).is_err() {
-                eprintln!("seed {seed} has failed after: {}", history.log.join(", "));
-                failed.push(seed);
+                failed.push(format!(
+                    "seed {seed} has failed after: {}",
+                    history.log.join(", ")
+                ));
             }
         }
     }
-    assert_eq!(failed, [0; 0]);
+    assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
 struct History<'a> {

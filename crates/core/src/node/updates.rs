@@ -140,7 +140,7 @@ impl Machines {
             (CopyCheck(op), Applied(_, change)) => self.on_own_copy(cx, op, Some(change.siblings)),
             (CopyCheck(op), _) => self.on_own_copy(cx, op, None),
             (HintDelete { home, delivered }, stage) => {
-                self.on_hint_delete_stage(cx, home, delivered, key, stage)
+                self.on_hint_delete_stage(cx, home, delivered, key, stage);
             }
             (RescueDelete(op), Applied(_, change)) => self.on_rescue_delete(cx, op, change.siblings),
             (RescueCheck(op), Rejected(_, UpdateError::MovedOn)) => self.on_rescue_check(cx, op, Age::Old),
@@ -158,15 +158,15 @@ impl Machines {
 
             (PutHint { op, home }, Durable { .. }) => self.puts.on_hint_stored(cx, op, home),
             (PutHint { op, home }, Rejected(_, UpdateError::NotFound)) => {
-                self.puts.on_record_missing(cx, op, home)
+                self.puts.on_record_missing(cx, op, home);
             }
             (PutHint { op, home }, _) => self.puts.on_hint_failed(cx, op, home),
 
             (HintRelease { home }, Durable { bytes, .. }) => {
-                self.hints.on_unconditional_deletion(cx, home, key, bytes)
+                self.hints.on_unconditional_deletion(cx, home, key, bytes);
             }
             (HintRedirect { home }, Durable { homes_added, bytes }) => {
-                self.hints.on_redirected(cx, home, homes_added, key, bytes)
+                self.hints.on_redirected(cx, home, homes_added, key, bytes);
             }
             (HintRelease { home } | HintRedirect { home }, _) => self.hints.on_update_failed(cx, home),
 
@@ -209,7 +209,7 @@ impl Machines {
                 }
             }
             Stage::Rejected(_, UpdateError::SiblingsTooLarge { bytes }) => {
-                self.puts.on_siblings_too_large(cx, op, bytes)
+                self.puts.on_siblings_too_large(cx, op, bytes);
             }
             Stage::Rejected(_, UpdateError::MovedOn) => self.puts.on_unmet_condition(cx, op),
             Stage::Rejected(_, UpdateError::LongHistory) => {

@@ -1,12 +1,11 @@
 //! Arguments shared by several simulator commands.
 
-use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Result, bail};
+use cartwheel_campaign::{Shard, parse_seeds, parse_shard};
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::fuzz::{Shard, parse_seeds, parse_shard};
 use cartwheel_sim::scenario::Fork;
 use cartwheel_sim::{ScenarioFile, swarm};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
@@ -161,16 +160,14 @@ pub fn shard(text: &str) -> Result<Shard, String> {
 #[derive(Clone)]
 pub enum Seeds {
     Range(Range<u64>),
-    /// Consecutive seeds from this random one.
-    Fresh(u64),
+    /// Consecutive seeds from a random one.
+    Fresh,
 }
 
 /// Parses `fresh`, or what [`seeds`] accepts.
 pub fn campaign_seeds(text: &str) -> Result<Seeds, String> {
-    // Small enough for every JSON reader.
-    const FRESH_SEED_MAX: u64 = 1 << 40;
     match text {
-        "fresh" => Ok(Seeds::Fresh(RandomState::new().hash_one(0) % FRESH_SEED_MAX)),
+        "fresh" => Ok(Seeds::Fresh),
         _ => seeds(text)
             .map(Seeds::Range)
             .map_err(|error| error + ", or `fresh`"),

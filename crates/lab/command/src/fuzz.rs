@@ -8,17 +8,17 @@ mod search;
 mod summary;
 mod triage;
 
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, ensure};
+use cartwheel_campaign::{Plan, Request, Shard};
 use cartwheel_cli::build::warn_if_slow;
 use cartwheel_cli::files;
 use cartwheel_cli::output::{CommandResult, print_line, print_progress, shell_path, success_if};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::fuzz::{Campaign, Shard};
+use cartwheel_sim::fuzz::Campaign;
 use cartwheel_sim::text::row;
 
 use self::findings::{Findings, StopReason};
@@ -30,14 +30,14 @@ use crate::watch::Watch;
 use crate::why::WhyArgs;
 
 const SEEDS_DEFAULT: u64 = 100;
-/// The number of seeds in a campaign that only `--budget` ends.
-const SEEDS_ENDLESS: u64 = 1 << 40;
 
 #[derive(clap::Args)]
 #[command(
     mut_group("any_scenario", |group| group.conflicts_with("swarm")),
     after_help = "Without a scenario, each seed generates its own cluster, network, workload and faults \
                   (the swarm).\n\n\
+                  CARTWHEEL_SEEDS, CARTWHEEL_SHARD and CARTWHEEL_SECONDS override --seeds, --shard and --budget. \
+                  No seed starts after CARTWHEEL_DEADLINE, in seconds since 1970.\n\n\
                   Exit status: 0 if all seeds behave as expected, 1 if a seed fails, nothing was \
                   checked, or no run read a setting of [experiment], 2 on bad input. On SIGINT or SIGTERM, the command writes its findings so far \
                   and then terminates with that signal."
@@ -65,7 +65,7 @@ pub struct Args {
     pub threads: Option<u16>,
     /// Continue after a failure, and group the failing seeds by check and kind of cause.
     #[arg(long)]
-    keep_going: bool,
+    pub keep_going: bool,
     /// Plant a known bug in every node to check that the simulator finds it.
     ///
     /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
@@ -126,10 +126,11 @@ pub fn run(args: &Args) -> CommandResult {
     warn_if_slow();
     let began = Instant::now();
     let watch = Watch::default();
-    if let Some(Seeds::Fresh(first)) = args.seeds {
-        print_progress(&row("seeds", format!("fresh, from {first}")));
+    let plan = Plan::new(&args.request()).map_err(Error::msg)?;
+    if plan.is_fresh {
+        print_progress(&row("seeds", format!("fresh, from {}", plan.seeds.start)));
     }
-    let mut campaign = search::search(args, &source, &watch);
+    let mut campaign = search::search(args, &plan, &source, &watch);
     if source.file().is_some()
         && let Some(report) = campaign.failures.first_mut()
     {
@@ -137,7 +138,14 @@ pub fn run(args: &Args) -> CommandResult {
             .diagnose_settle(report);
     }
 
-    let mut findings = Findings::new(args, &source, &campaign, began.elapsed(), watch.unfinished());
+    let mut findings = Findings::new(
+        args,
+        &plan,
+        &source,
+        &campaign,
+        began.elapsed(),
+        watch.unfinished(),
+    );
     if args.prints_data()
         && findings.stopped_by == Some(StopReason::Signal)
         && let Some(note) = findings.stop_note()
@@ -202,18 +210,20 @@ impl Args {
         !self.program.command.is_empty()
     }
 
-    pub fn seeds(&self) -> Range<u64> {
-        match self.seeds {
-            None => 0..SEEDS_DEFAULT,
-            Some(Seeds::Range(ref range)) => range.clone(),
-            Some(Seeds::Fresh(first)) if self.is_endless() => first..first + SEEDS_ENDLESS,
-            Some(Seeds::Fresh(first)) => first..first + SEEDS_DEFAULT,
+    pub fn request(&self) -> Request {
+        let is_fresh = matches!(self.seeds, Some(Seeds::Fresh));
+        Request {
+            seeds: match &self.seeds {
+                Some(Seeds::Range(range)) => range.clone(),
+                _ => 0..SEEDS_DEFAULT,
+            },
+            // `--budget` alone only limits the default seeds of a scenario.
+            has_default_seeds: is_fresh
+                || self.seeds.is_none() && (self.budget.is_none() || self.has_program()),
+            is_fresh,
+            seconds: self.budget.map(|budget| budget.as_secs_f64()),
+            shard: self.shard.unwrap_or(Shard::WHOLE),
         }
-    }
-
-    /// Returns whether only the budget ends the campaign.
-    fn is_endless(&self) -> bool {
-        matches!(self.seeds, Some(Seeds::Fresh(_))) && self.budget.is_some()
     }
 
     /// Returns the arguments that select the scenario at `path`. Only the user's own file needs `--set`,

@@ -4,9 +4,8 @@ mod settings;
 
 use cartwheel_core::Quorum;
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::{Fault, QuorumSpec, RequestSpec, Span, VisitAction, VisitSpec};
+use cartwheel_sim::scenario::{Fault, FaultKind, QuorumSpec, RequestSpec, Span, VisitAction, VisitSpec};
 use cartwheel_sim::streams::Streams;
-use cartwheel_sim::trace::fault_name;
 use cartwheel_sim::workload::Clients;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -215,14 +214,14 @@ impl Editor<'_> {
         match *change {
             Change::Remove { fault } => {
                 let fault = self.take_fault(fault)?;
-                let description = format!("without “{}” at {}", fault_name(&fault), seconds(fault.at()));
+                let description = format!("without “{}” at {}", fault.clause(), seconds(fault.at));
                 self.descriptions.push(description);
             }
             Change::Move { fault, at_us } => {
                 let fault = self.take_fault(fault)?;
                 let at = time(at_us);
-                let name = fault_name(&fault);
-                let description = format!("“{name}” at {} instead of {}", seconds(at), seconds(fault.at()));
+                let name = fault.clause();
+                let description = format!("“{name}” at {} instead of {}", seconds(at), seconds(fault.at));
                 self.descriptions.push(description);
                 self.faults.push(Some(fault.struck_at(at)));
             }
@@ -230,29 +229,29 @@ impl Editor<'_> {
                 node,
                 at_us,
                 lasts_ms,
-            } => self.add_fault(at_us, lasts_ms, |at, lasts| Fault::Crash { at, lasts, node }),
+            } => self.add_fault(at_us, lasts_ms, |at, lasts| {
+                Fault::new(at, lasts, node, FaultKind::Crash)
+            }),
             Change::Pause {
                 node,
                 at_us,
                 lasts_ms,
-            } => self.add_fault(at_us, lasts_ms, |at, lasts| Fault::Pause { at, lasts, node }),
+            } => self.add_fault(at_us, lasts_ms, |at, lasts| {
+                Fault::new(at, lasts, node, FaultKind::Pause)
+            }),
             Change::Cut {
                 node,
                 at_us,
                 lasts_ms,
-            } => self.add_fault(at_us, lasts_ms, |at, lasts| Fault::Partition {
-                at,
-                lasts,
-                side: vec![node],
+            } => self.add_fault(at_us, lasts_ms, |at, lasts| {
+                Fault::lasting(at, lasts, FaultKind::Partition { side: vec![node] })
             }),
             Change::CutLink {
                 nodes,
                 at_us,
                 lasts_ms,
-            } => self.add_fault(at_us, lasts_ms, |at, lasts| Fault::PartialPartition {
-                at,
-                lasts,
-                pairs: vec![nodes],
+            } => self.add_fault(at_us, lasts_ms, |at, lasts| {
+                Fault::lasting(at, lasts, FaultKind::PartialPartition { pairs: vec![nodes] })
             }),
             Change::Get(request) => self.add_request(request, VisitAction::Read)?,
             Change::Put(request) => self.add_request(request, VisitAction::Add)?,
@@ -288,7 +287,7 @@ impl Editor<'_> {
             format!("for {lasts}")
         };
         self.descriptions
-            .push(format!("{} at {} {end}", fault_name(&fault), seconds(at)));
+            .push(format!("{} at {} {end}", fault.clause(), seconds(at)));
         self.faults.push(Some(fault));
     }
 }

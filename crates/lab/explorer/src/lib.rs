@@ -16,7 +16,7 @@ use cartwheel_sim::cause::{Cause, Effort};
 use cartwheel_sim::page::{Badge, Page, PageHead, events_json};
 use cartwheel_sim::report::percent;
 use cartwheel_sim::scenario::{Counter, Probability, Span};
-use cartwheel_sim::trace::{Recording, fault_name};
+use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{NodeStep, Observers, Report, ScenarioError, ScenarioFile, saved_runs};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -91,7 +91,7 @@ impl Explorer {
     pub fn with_page<T>(&self, use_page: impl FnOnce(&Page<'_>) -> T) -> T {
         let Self { scenario, report, .. } = self;
         let (_, recording) = scenario.run_recorded(report.seed);
-        let fault = |fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 });
+        let fault = |fault: &cartwheel_sim::scenario::Fault| json!({ "name": fault.clause(), "at": fault.at.ns() / 1_000 });
         let faults = Value::from_iter(self.listed().fault.iter().map(fault));
 
         use_page(&Page {

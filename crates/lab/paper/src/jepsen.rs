@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::{Fault, RequestSpec, Span, VisitAction};
+use cartwheel_sim::scenario::{Fault, FaultKind, RequestSpec, Span, VisitAction};
 use serde_json::json;
 
 use crate::scripts::{request, run, scenario, visit};
@@ -259,11 +259,11 @@ impl Run {
 fn partition(clients: u32, gap_ms: u64) -> Fault {
     let ms_per_add = gap_ms.max(ADD_MS.div_ceil(clients.into()));
     let all_adds_ms = u64::from(ADDS) * ms_per_add;
-    Fault::Partition {
-        at: Span::from_ms(FIRST_ADD_MS + all_adds_ms / 25),
-        lasts: Span::from_ms(HEALED_MS),
-        side: vec![1, 2],
-    }
+    Fault::lasting(
+        Span::from_ms(FIRST_ADD_MS + all_adds_ms / 25),
+        Span::from_ms(HEALED_MS),
+        FaultKind::Partition { side: vec![1, 2] },
+    )
 }
 
 /// Runs the scenario and counts its adds. An add survives if the last read returns it or a write that

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use cartwheel_check::{Delays, Exemption, KeyHistory, Outage, Part};
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::Fault;
+use cartwheel_sim::scenario::{Fault, FaultKind};
 
 use crate::link_faults::{Link, LinkFault};
 
@@ -27,31 +27,31 @@ impl OutageLog {
     pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>, end_ns: u64) {
         let began_ns = *injection.start();
         let injected_ns = *injection.end();
-        match *fault {
-            Fault::Crash { node, .. }
-            | Fault::Kill { node, .. }
-            | Fault::Restart { node, .. }
-            | Fault::WipeDisk { node, .. }
-            | Fault::RestoreDisk { node, .. }
-            | Fault::Pause { node, .. }
-            | Fault::Suspend { node, .. }
-            | Fault::DiskFull { node, .. } => {
-                let part = Part::Node(node);
+        match fault.kind {
+            FaultKind::Crash
+            | FaultKind::Kill
+            | FaultKind::Restart
+            | FaultKind::WipeDisk
+            | FaultKind::RestoreDisk { .. }
+            | FaultKind::Pause
+            | FaultKind::Suspend
+            | FaultKind::DiskFull => {
+                let part = Part::Node(fault.target());
                 let end_ns = end_ns.max(injected_ns);
                 self.add_partial(part, began_ns..=injected_ns);
                 self.outages.push(Outage {
                     part,
                     period: injected_ns..=end_ns,
-                    is_total: !matches!(fault, Fault::DiskFull { .. }),
+                    is_total: !matches!(fault.kind, FaultKind::DiskFull),
                 });
-                self.returns.push((node, end_ns));
+                self.returns.push((fault.target(), end_ns));
             }
             // The moment at which such a node joins or leaves is not observable from outside.
-            Fault::Join { node, .. } | Fault::Leave { node, .. } | Fault::Remove { node, .. } => {
-                self.add_partial(Part::Node(node), began_ns..=u64::MAX);
+            FaultKind::Join | FaultKind::Leave | FaultKind::Remove => {
+                self.add_partial(Part::Node(fault.target()), began_ns..=u64::MAX);
             }
-            Fault::Replace { node, with, .. } => {
-                self.add_partial(Part::Node(node), began_ns..=u64::MAX);
+            FaultKind::Replace { with } => {
+                self.add_partial(Part::Node(fault.target()), began_ns..=u64::MAX);
                 self.add_partial(Part::Node(with), began_ns..=u64::MAX);
             }
             _ => {}
@@ -205,11 +205,7 @@ mod tests {
         let scenario = ScenarioFile::load(path.as_ref()).expect("a scenario");
         let mut log = OutageLog::default();
         log.on_fault(
-            &Fault::Kill {
-                at: Span::default(),
-                lasts: Span::from_ns(50),
-                node: 2,
-            },
+            &Fault::new(Span::default(), Span::from_ns(50), 2, FaultKind::Kill),
             &(10..=12),
             60,
         );

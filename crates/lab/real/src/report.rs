@@ -56,7 +56,7 @@ impl FaultLog {
         }
         for fault in &scenario.fault {
             let name = fault.name();
-            let at = fault.at();
+            let at = fault.at;
             if at >= scenario.duration {
                 sentences.push(format!("the {name} at {at} was due after the end of the run"));
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cartwheel_node::MemberState;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::latency::Latency;
-use cartwheel_sim::scenario::{Fault, Span};
+use cartwheel_sim::scenario::{Fault, FaultKind, Span};
 use cartwheel_sim::streams::{Component, Streams};
 
 use crate::PlayError;
@@ -95,7 +95,7 @@ impl<'a> Runner<'a> {
         let running_clients = self.client_tasks.start();
 
         for fault in faults {
-            self.schedule_fault(fault.at().ns(), fault);
+            self.schedule_fault(fault.at.ns(), fault);
         }
         self.schedule_at(0, Action::CheckNodes);
         self.schedule_at(0, Action::RunOperator);
@@ -209,9 +209,10 @@ impl<'a> Runner<'a> {
         let result = self.try_to_inject(fault).await?;
 
         // A restore without a snapshot is skipped, but has still stopped its node.
-        if matches!(result, InjectionResult::Injected) || matches!(fault, Fault::RestoreDisk { .. }) {
-            let end_ns = match *fault {
-                Fault::DiskFull { lasts, .. } => self.now_ns + lasts.ns(),
+        if matches!(result, InjectionResult::Injected) || matches!(fault.kind, FaultKind::RestoreDisk { .. })
+        {
+            let end_ns = match fault.kind {
+                FaultKind::DiskFull => self.now_ns + fault.lasts.ns(),
                 _ => fault
                     .nodes()
                     .first()
@@ -237,66 +238,59 @@ impl<'a> Runner<'a> {
         let can_cut = network.can_cut();
         let can_detour = network.can_detour();
 
-        Ok(match fault {
-            Fault::Crash { lasts, node, .. } | Fault::Kill { lasts, node, .. } => {
-                self.crash(*node, *lasts).await
+        Ok(match &fault.kind {
+            FaultKind::Crash | FaultKind::Kill => self.crash(fault.target(), fault.lasts).await,
+            FaultKind::Restart => self.restart(fault.target(), fault.lasts).await,
+            FaultKind::WipeDisk => self.wipe_disk(fault.target(), fault.lasts).await?,
+            FaultKind::RestoreDisk { .. } => self.restore_disk(fault.target(), fault.lasts).await?,
+            FaultKind::CrashLoop { every } => {
+                let crash = |lasts| Fault::new(Span::default(), lasts, fault.target(), FaultKind::Crash);
+                self.repeat_fault(fault.lasts, *every, crash)
             }
-            Fault::Restart { lasts, node, .. } => self.restart(*node, *lasts).await,
-            Fault::WipeDisk { lasts, node, .. } => self.wipe_disk(*node, *lasts).await?,
-            Fault::RestoreDisk { lasts, node, .. } => self.restore_disk(*node, *lasts).await?,
-            Fault::CrashLoop {
-                lasts, node, every, ..
-            } => {
-                let crash = |lasts| Fault::Crash {
-                    at: Span::default(),
-                    lasts,
-                    node: *node,
-                };
-                self.repeat_fault(*lasts, *every, crash)
-            }
-            Fault::RollingRestart { lasts, every, .. } => {
-                self.inject_in_turn(*every, |node| Fault::Restart {
-                    at: Span::default(),
-                    lasts: *lasts,
-                    node,
-                })
-            }
-            Fault::PowerCut { lasts, .. } => self.inject_in_turn(Span::default(), |node| Fault::Crash {
-                at: Span::default(),
-                lasts: *lasts,
-                node,
+            FaultKind::RollingRestart { every } => self.inject_in_turn(*every, |node| {
+                Fault::new(Span::default(), fault.lasts, node, FaultKind::Restart)
             }),
-            Fault::Pause { lasts, node, .. } | Fault::Suspend { lasts, node, .. } => {
-                self.pause_node(*node, *lasts)
-            }
-            Fault::DiskFull { lasts, node, .. } if self.node(*node).machine.small_disk => {
-                self.node(*node)
+            FaultKind::PowerCut => self.inject_in_turn(Span::default(), |node| {
+                Fault::new(Span::default(), fault.lasts, node, FaultKind::Crash)
+            }),
+            FaultKind::Pause | FaultKind::Suspend => self.pause_node(fault.target(), fault.lasts),
+            FaultKind::DiskFull if self.node(fault.target()).machine.small_disk => {
+                self.node(fault.target())
                     .fill_disk()
                     .map_err(PlayError::machine("filling a disk"))?;
-                self.schedule_after(*lasts, Action::FreeDisk { node: index(*node) });
+                self.schedule_after(
+                    fault.lasts,
+                    Action::FreeDisk {
+                        node: index(fault.target()),
+                    },
+                );
                 InjectionResult::Injected
             }
-            Fault::ClockJump { node, by_ms, .. } if self.node(*node).machine.clock_ms.is_some() => {
-                self.node(*node)
+            FaultKind::ClockJump { by_ms } if self.node(fault.target()).machine.clock_ms.is_some() => {
+                self.node(fault.target())
                     .jump_clock(*by_ms)
                     .map_err(PlayError::machine("setting a clock"))?;
                 InjectionResult::Injected
             }
-            Fault::Flapping {
-                lasts, side, every, ..
-            } if can_cut => {
-                let cut = |lasts| Fault::Partition {
-                    at: Span::default(),
-                    lasts,
-                    side: side.clone(),
+            FaultKind::Flapping { side, every } if can_cut => {
+                let cut = |lasts| {
+                    Fault::lasting(
+                        Span::default(),
+                        lasts,
+                        FaultKind::Partition { side: side.clone() },
+                    )
                 };
-                self.repeat_fault(*lasts, *every, cut)
+                self.repeat_fault(fault.lasts, *every, cut)
             }
-            Fault::Partition { .. } | Fault::PartialPartition { .. } | Fault::OneWay { .. } if can_cut => {
+            FaultKind::Partition { .. } | FaultKind::PartialPartition { .. } | FaultKind::OneWay { .. }
+                if can_cut =>
+            {
                 self.inject_link_fault(fault)?
             }
-            Fault::SlowNode { .. } | Fault::LateLink { .. } if can_detour => self.inject_link_fault(fault)?,
-            Fault::Join { .. } | Fault::Leave { .. } | Fault::Replace { .. } | Fault::Remove { .. } => {
+            FaultKind::SlowNode { .. } | FaultKind::LateLink { .. } if can_detour => {
+                self.inject_link_fault(fault)?
+            }
+            FaultKind::Join | FaultKind::Leave | FaultKind::Replace { .. } | FaultKind::Remove => {
                 self.change_members(fault).await?
             }
             _ => InjectionResult::Skipped(skip_reason(fault)),
@@ -447,42 +441,38 @@ impl<'a> Runner<'a> {
     }
 
     fn inject_link_fault(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
-        match fault {
-            Fault::Partition { lasts, side, .. } => {
+        match &fault.kind {
+            FaultKind::Partition { side } => {
                 let links = self.links(|from, to| side.contains(&from) != side.contains(&to));
-                self.disrupt(links, LinkFault::Cut, *lasts)
+                self.disrupt(links, LinkFault::Cut, fault.lasts)
             }
-            Fault::PartialPartition { lasts, pairs, .. } => {
+            FaultKind::PartialPartition { pairs } => {
                 let links = self.links(|a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a]));
-                self.disrupt(links, LinkFault::Cut, *lasts)
+                self.disrupt(links, LinkFault::Cut, fault.lasts)
             }
-            Fault::OneWay { lasts, from, to, .. } => {
+            FaultKind::OneWay { from, to } => {
                 let links = self.links(|a, b| from.contains(&a) && to.contains(&b));
-                self.disrupt(links, LinkFault::Cut, *lasts)
+                self.disrupt(links, LinkFault::Cut, fault.lasts)
             }
-            Fault::SlowNode {
-                lasts, node, factor, ..
-            } => {
+            FaultKind::SlowNode { factor } => {
                 // Real links have almost no latency, so scale the scenario's latency instead.
                 let one_way = mean(&self.scenario.network.latency, Streams::new(self.seed));
                 let slow = LinkFault::Slow(one_way.saturating_mul(*factor - 1));
-                let links = self.links(|from, to| from == *node || to == *node);
-                self.disrupt(links, slow, *lasts)
+                let links = self.links(|from, to| from == fault.target() || to == fault.target());
+                self.disrupt(links, slow, fault.lasts)
             }
-            Fault::LateLink {
-                lasts,
+            FaultKind::LateLink {
                 from,
                 to,
                 percent,
                 by,
-                ..
             } => {
                 let late = LinkFault::Late {
                     percent: *percent,
                     by: by.duration(),
                 };
                 let links = self.links(|a, b| from.contains(&a) && to.contains(&b));
-                self.disrupt(links, late, *lasts)
+                self.disrupt(links, late, fault.lasts)
             }
             _ => Ok(InjectionResult::NoTarget),
         }
@@ -512,32 +502,32 @@ impl<'a> Runner<'a> {
     }
 
     async fn change_members(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
-        let change = match fault {
-            Fault::Join { node, .. } => {
-                self.start_spare(*node)?;
-                let share = self.scenario.shares().swap_remove(index(*node));
+        let change = match &fault.kind {
+            FaultKind::Join => {
+                self.start_spare(fault.target())?;
+                let share = self.scenario.shares().swap_remove(index(fault.target()));
                 Change::Join {
-                    node: self.name(*node),
+                    node: self.name(fault.target()),
                     weight: share.weight.to_string(),
                     zone: share.zone,
                 }
             }
-            Fault::Leave { node, .. } => Change::Leave(self.name(*node)),
-            Fault::Replace { node, with, .. } => {
+            FaultKind::Leave => Change::Leave(self.name(fault.target())),
+            FaultKind::Replace { with } => {
                 self.start_spare(*with)?;
-                let dead = !self.node(*node).is_running();
+                let dead = !self.node(fault.target()).is_running();
                 if dead {
-                    self.kill_permanently(*node).await;
+                    self.kill_permanently(fault.target()).await;
                 }
                 Change::Replace {
-                    node: self.name(*node),
+                    node: self.name(fault.target()),
                     with: self.name(*with),
                     dead,
                 }
             }
-            Fault::Remove { node, .. } => {
-                self.kill_permanently(*node).await;
-                Change::Remove(self.name(*node))
+            FaultKind::Remove => {
+                self.kill_permanently(fault.target()).await;
+                Change::Remove(self.name(fault.target()))
             }
             _ => return Ok(InjectionResult::NoTarget),
         };
@@ -599,38 +589,38 @@ fn mean(latency: &Latency, streams: Streams) -> Duration {
 }
 
 fn skip_reason(fault: &Fault) -> &'static str {
-    match fault {
-        Fault::WipeKey { .. } | Fault::CorruptRecord { .. } => {
+    match &fault.kind {
+        FaultKind::WipeKey { .. } | FaultKind::CorruptRecord { .. } => {
             "the engine's files hold many records in one block"
         }
-        Fault::DropAcks { .. } => "a real link cannot drop only the replies",
-        Fault::SlowNode { .. } | Fault::LateLink { .. } => NO_DETOUR,
-        Fault::Partition { .. }
-        | Fault::PartialPartition { .. }
-        | Fault::OneWay { .. }
-        | Fault::Flapping { .. } => "requires network namespaces",
-        Fault::SetProps { .. }
-        | Fault::SetQuorums { .. }
-        | Fault::ResetProps { .. }
-        | Fault::SetType { .. } => "runs on real nodes do not set properties",
-        Fault::RaiseN { .. } | Fault::Reshare { .. } | Fault::Cancel { .. } => {
+        FaultKind::DropAcks { .. } => "a real link cannot drop only the replies",
+        FaultKind::SlowNode { .. } | FaultKind::LateLink { .. } => NO_DETOUR,
+        FaultKind::Partition { .. }
+        | FaultKind::PartialPartition { .. }
+        | FaultKind::OneWay { .. }
+        | FaultKind::Flapping { .. } => "requires network namespaces",
+        FaultKind::SetProps { .. }
+        | FaultKind::SetQuorums { .. }
+        | FaultKind::ResetProps { .. }
+        | FaultKind::SetType { .. } => "runs on real nodes do not set properties",
+        FaultKind::RaiseN { .. } | FaultKind::Reshare { .. } | FaultKind::Cancel { .. } => {
             "runs on real nodes do not raise N, change shares or cancel changes"
         }
-        Fault::After { .. } => "a real node's events cannot be observed in time",
-        Fault::StartCopy { .. }
-        | Fault::CopyBeside { .. }
-        | Fault::CopyStopped { .. }
-        | Fault::RollBack { .. }
-        | Fault::RestoreCluster { .. } => "runs on real nodes copy disks only for restore_disk",
-        Fault::ClockJump { .. } => "libfaketime is not installed",
-        Fault::DiskFull { .. } => "requires root, to mount a small disk for the node",
-        Fault::RestoreDisk { .. }
-        | Fault::LyingSync { .. }
-        | Fault::DamageDisk { .. }
-        | Fault::SyncErrors { .. }
-        | Fault::ReadErrors { .. }
-        | Fault::WriteErrors { .. }
-        | Fault::DiskStall { .. } => "the nodes use the machine's real disk",
+        FaultKind::After { .. } => "a real node's events cannot be observed in time",
+        FaultKind::StartCopy { .. }
+        | FaultKind::CopyBeside { .. }
+        | FaultKind::CopyStopped { .. }
+        | FaultKind::RollBack { .. }
+        | FaultKind::RestoreCluster { .. } => "runs on real nodes copy disks only for restore_disk",
+        FaultKind::ClockJump { .. } => "libfaketime is not installed",
+        FaultKind::DiskFull => "requires root, to mount a small disk for the node",
+        FaultKind::RestoreDisk { .. }
+        | FaultKind::LyingSync
+        | FaultKind::DamageDisk { .. }
+        | FaultKind::SyncErrors { .. }
+        | FaultKind::ReadErrors { .. }
+        | FaultKind::WriteErrors { .. }
+        | FaultKind::DiskStall { .. } => "the nodes use the machine's real disk",
         _ => "runs on real nodes do not support this fault",
     }
 }

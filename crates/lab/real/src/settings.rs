@@ -12,7 +12,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
 use cartwheel_node::{ConfigFile, FlightValues, Member, QuorumSetting, ReadPolicySetting};
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::{Fault, ReadPolicySpec, Span};
+use cartwheel_sim::scenario::{Fault, FaultKind, ReadPolicySpec, Span};
 
 use crate::node::Node;
 use crate::support::NODES_MAX;
@@ -41,7 +41,7 @@ pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
 }
 
 pub fn can_members_change(scenario: &ScenarioFile) -> bool {
-    let departs = |fault: &Fault| matches!(fault, Fault::Leave { .. } | Fault::Remove { .. });
+    let departs = |fault: &Fault| matches!(fault.kind, FaultKind::Leave | FaultKind::Remove);
     scenario.cluster.spares > 0
         || scenario.fault.iter().any(departs)
         || scenario

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cartwheel_node::{ClusterReport, Report};
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::Fault;
+use cartwheel_sim::scenario::{Fault, FaultKind};
 use cartwheel_sim::streams::{Component, Streams};
 use tokio::time::sleep;
 
@@ -139,12 +139,12 @@ fn machine(scenario: &ScenarioFile, seed: u64, number: u32) -> Machine {
 }
 
 fn may_fill_disk(scenario: &ScenarioFile, number: u32) -> bool {
-    let fills = |fault: &Fault| matches!(fault, Fault::DiskFull { node, .. } if *node == number);
+    let fills = |fault: &Fault| fault.kind == FaultKind::DiskFull && fault.node == Some(number);
     scenario.nemesis.is_some_and(|nemesis| nemesis.disk_full > 0) || scenario.fault.iter().any(fills)
 }
 
 fn has_wrong_clocks(scenario: &ScenarioFile) -> bool {
-    let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });
+    let jumps = |fault: &Fault| matches!(fault.kind, FaultKind::ClockJump { .. });
     !scenario.clock.offset_max.is_zero()
         || scenario.nemesis.is_some_and(|nemesis| nemesis.clock_jump > 0)
         || scenario.fault.iter().any(jumps)

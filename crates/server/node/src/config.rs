@@ -1,21 +1,19 @@
 //! A node's TOML configuration file. Unknown keys are errors. Every error is a single line that gives the
 //! file, the key, the problem and the allowed values.
 
-pub(crate) mod addresses;
 mod checks;
 mod core_settings;
-pub(crate) mod endpoint;
 mod environment;
 mod error;
 mod exposure;
 mod first_ring;
 pub(crate) mod founders;
+mod generation;
 pub(crate) mod live;
 mod notation;
 mod paths;
 mod quorum;
 mod reachability;
-pub(crate) mod reload;
 mod tls;
 pub(crate) mod web_origin;
 
@@ -34,24 +32,25 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Config, Setting, TIME_MS, TIME_MS_OR_ZERO};
 use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
+pub use cartwheel_tls::{ClientTls, PeerTls};
 use cartwheel_toml::Mistake;
 pub use error::ConfigError;
 pub(crate) use error::TomlError;
 pub use quorum::QuorumSetting;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-pub use tls::{ClientTls, PeerTls, is_inline_key, is_provable};
+pub use tls::{is_inline_key, is_provable};
 
 use self::checks::{REAP_LIMIT_MS, check_range};
 use self::core_settings::{CoreSetting, config_file};
-use self::endpoint::Endpoint;
 use self::live::{Reloader, Source};
-use crate::config::addresses::Addresses;
-use crate::error::FileError;
 use crate::health::Health;
-use crate::planted_bugs::PlantedBug;
-use crate::runtime::Resolver;
 use crate::telemetry::rejections::Rejections;
+use cartwheel_driver::PlantedBug;
+use cartwheel_driver::peers::addresses::Addresses;
+use cartwheel_driver::peers::endpoint::Endpoint;
+use cartwheel_runtime::FileError;
+use cartwheel_runtime::Resolver;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

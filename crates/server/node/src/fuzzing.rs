@@ -17,10 +17,10 @@ use cartwheel_riak::http::{Call, Defaults, PropsVerb, request_id};
 use cartwheel_riak::pb::{self, Request};
 use http::request::Parts;
 
-use crate::config::reload::FileContent;
-use crate::peers::frame;
-use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX};
-use crate::tls::Proof;
+use cartwheel_driver::peers::frame;
+use cartwheel_driver::peers::handshake::{Credentials, HELLO_BYTES_MAX};
+use cartwheel_runtime::reload::FileContent;
+use cartwheel_tls::Proof;
 
 /// The name of a corpus, and the function that processes each of its files.
 pub type Target = (&'static str, fn(&[u8]));

@@ -17,6 +17,7 @@ mod recipient;
 mod security;
 pub mod simulated;
 mod stream;
+pub(crate) mod timer;
 mod types;
 mod web_pages;
 
@@ -51,11 +52,11 @@ use crate::clients::connection::ClientConnection;
 use crate::clients::linger::discard_input;
 use crate::clients::memory::NoMemory;
 use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
-use crate::runtime;
 use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization, Scope};
-use crate::tls::{Proof, Stream, Transport};
-use crate::util::connection_limiter::{ConnectionState, EVICTED};
-use crate::util::socket::ClientSocket;
+use cartwheel_runtime as runtime;
+use cartwheel_runtime::connection_limiter::{ConnectionState, EVICTED};
+use cartwheel_runtime::socket::ClientSocket;
+use cartwheel_tls::{Proof, Stream, Transport};
 
 /// How long an evicted client has to read its last response.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -165,7 +166,7 @@ async fn serve_requests(
     });
 
     let connection = http1::Builder::new()
-        .timer(runtime::Timer)
+        .timer(timer::Timer)
         .header_read_timeout(client.api.header_timeout)
         .max_buf_size(client.api.header_bytes_max)
         .max_headers(HEADERS_MAX)

@@ -1,15 +1,5 @@
-//! The production node, which runs the sans-IO core on Tokio.
-//!
-//! A single task, the server task (`server`), owns the core's `Node`. It receives all inputs through
-//! channels, which are bounded unless the core limits their messages itself:
-//!
-//! - client requests, from the HTTP and protocol buffers connections (`http`, `pb`),
-//! - peer messages, from the incoming peer connections (`peers::listener`),
-//! - storage completions, from the store's threads.
-//!
-//! It routes the node's outputs to the store, the outgoing peer queues (`peers::outgoing`) and the waiting
-//! clients. The flight recorder also receives the node's inputs (`server::flight`), but never delays the
-//! server task.
+//! The production node: the client ports, security, operators' reports, configuration and startup around
+//! `cartwheel-driver`, which runs the sans-IO core on Tokio.
 
 mod admin;
 mod clients;
@@ -21,16 +11,10 @@ mod http;
 mod lifecycle;
 mod metrics;
 mod pb;
-mod peers;
-mod planted_bugs;
-mod runtime;
 mod security;
 mod server;
 mod surveys;
-mod tasks;
 mod telemetry;
-mod tls;
-mod util;
 
 pub use admin::backups;
 pub use admin::capacity;
@@ -50,16 +34,25 @@ pub use admin::report::{BackgroundReport, HintReport, NodeInfo, PartitionReport,
 pub use admin::top;
 pub use admin::types::{TypeReport, TypeRequest};
 pub use admin::waits;
+pub use cartwheel_driver::PlantedBug;
+pub use cartwheel_driver::RunError;
+pub use cartwheel_driver::peers::clock_offset::ClockReport;
+pub use cartwheel_driver::peers::endpoint::Endpoint;
 pub use cartwheel_riak::props::ignored::describe_ignored_props;
+pub use cartwheel_runtime::FileError;
+pub use cartwheel_runtime::Resolver;
+pub use cartwheel_runtime::tasks::Crash;
 pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory, raise_open_file_limit};
+pub use cartwheel_tls::{
+    Authorities, ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateId,
+    CertificateReport, Revocation, Stream, TlsFileError, crypto_provider, hosts_of, tls_cause,
+};
 pub use cartwheel_toml::file as bounded_file;
-pub use config::endpoint::Endpoint;
 pub use config::live::{LiveSettings, ReloadReport, Reloader};
 pub use config::{
     ClientTls, ConfigError, ConfigFile, FlightValues, LogFormat, LogLevel, Member, PeerTls, QuorumSetting,
     ReadPolicySetting, Settings, SettingsError, is_inline_key, is_provable,
 };
-pub use error::FileError;
 pub use health::{CheckReport, CheckState, Health, HealthReport, Phase};
 pub use http::simulated;
 pub use lifecycle::check::check;
@@ -70,21 +63,12 @@ pub use lifecycle::running::RunningNode;
 pub use lifecycle::serve::{ServeError, block_on, serve};
 pub use lifecycle::start::start;
 pub use lifecycle::start_error::StartError;
-pub use planted_bugs::PlantedBug;
-pub use runtime::Resolver;
 pub use security::{
     DEV_CLUSTER, Grant, GrantReport, PROGRAM_HEADER, PasswordHash, Role, RoleReport, SecurityChange,
     SecurityCopy, SecurityFileError, SecurityReport, SecurityRequest, SourceReport, hash_password,
     is_empty_password,
 };
-pub use server::error::RunError;
-pub use tasks::Crash;
-pub use telemetry::clock_offset::ClockReport;
 pub use telemetry::counters::Counters;
 pub use telemetry::machine::MemoryReport;
 pub use telemetry::panics::log_panics;
 pub use telemetry::rejections::RejectionReport;
-pub use tls::{
-    Authorities, ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateId,
-    CertificateReport, Revocation, Stream, TlsFileError, crypto_provider, hosts_of, tls_cause,
-};

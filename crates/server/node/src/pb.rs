@@ -20,7 +20,7 @@ use cartwheel_riak::pb::Refusal;
 use crate::clients::connection::ClientConnection;
 use crate::clients::memory::NoMemory;
 use crate::security::Denial;
-use crate::tls::{Stream, Transport};
+use cartwheel_tls::{Stream, Transport};
 
 use self::session::Session;
 

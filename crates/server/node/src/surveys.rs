@@ -1,5 +1,5 @@
 //! Requests of operators that involve all members. The node sends each an
-//! [inquiry](crate::peers::inquiry), and combines the replies. `own_state` has the other end.
+//! [inquiry](cartwheel_driver::peers::inquiry), and combines the replies. `own_state` has the other end.
 
 mod capacity;
 pub(crate) mod overview;
@@ -18,8 +18,9 @@ use crate::admin::error::AdminError;
 use crate::admin::health::MemberHealth;
 use crate::admin::replicas::{self, ObjectReport};
 use crate::clients::api::ClientApi;
-use crate::peers::inquiry::{Content, Directory, Question, ask};
-use crate::server::NodeRequest;
+use crate::server::inquiries;
+use crate::server::inquiries::place_of;
+use cartwheel_driver::peers::inquiry::{Content, Directory, Question, ask};
 
 /// The maximum number of concurrent requests that fan out to all members. Any more have to wait.
 pub(crate) const SURVEYS_MAX: usize = 4;
@@ -45,7 +46,7 @@ impl ClientApi {
 
     /// Tells the connected members that this node is about to stop, so that they do not log it as a failure.
     pub async fn announce_stop(&self) {
-        let Ok(directory) = self.send_request(NodeRequest::Directory).await else {
+        let Ok(directory) = self.ask(inquiries::directory).await else {
             return;
         };
 
@@ -60,7 +61,7 @@ impl ClientApi {
 
     /// Returns the health of each active member, by name.
     pub async fn health_of_all(&self) -> Result<BTreeMap<String, MemberHealth>, AdminError> {
-        let directory = self.send_request(NodeRequest::Directory).await?;
+        let directory = self.ask(inquiries::directory).await?;
         let summaries = self.survey(&directory, Question::summary()).await.into_iter();
         Ok(summaries
             .map(|(node, summary)| (directory.name(node), MemberHealth::of_summary(summary)))
@@ -69,10 +70,9 @@ impl ClientApi {
 
     /// Compares the records that the members have of `key`.
     pub async fn replicas_of(&self, key: &Key) -> Result<ObjectReport, AdminError> {
-        let place = self
-            .send_request(|answer| NodeRequest::Place(key.clone(), answer))
-            .await??;
-        let directory = self.send_request(NodeRequest::Directory).await?;
+        let owned = key.clone();
+        let place = self.ask(move |state| place_of(state, &owned)).await??;
+        let directory = self.ask(inquiries::directory).await?;
 
         let contents = self.survey(&directory, Question::record(key)).await;
         let records = contents
@@ -84,7 +84,7 @@ impl ClientApi {
 
     /// Returns when each member's data was last backed up.
     pub async fn last_backups(&self) -> Result<LastBackups, AdminError> {
-        let directory = self.send_request(NodeRequest::Directory).await?;
+        let directory = self.ask(inquiries::directory).await?;
 
         let mut summaries = BTreeMap::new();
         for (node, summary) in self.survey(&directory, Question::summary()).await {

@@ -1,7 +1,6 @@
 //! What a node counts and measures. `admin` turns that into reports, and `metrics` into series.
 
 pub(crate) mod challenges;
-pub(crate) mod clock_offset;
 pub(crate) mod counters;
 pub(crate) mod machine;
 pub(crate) mod panics;

@@ -11,6 +11,10 @@ pub fn encode_data_type(value: &DataType) -> Bytes {
 }
 
 /// Decodes a data type. Its elements are slices of `bytes`.
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "all decoders take their bytes alike"
+)]
 pub fn decode_data_type(bytes: Bytes) -> Result<DataType, DecodeError> {
     check_limit("bytes of a record", bytes.len(), RECORD_BYTES_MAX)?;
     codec::decode(&bytes)

@@ -67,7 +67,7 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
             Writer::new(&mut out.bytes).number(COMPLETION_TICKET, *ticket);
             out.put_field(COMPLETION_APPLIED, |out| {
                 out.put_field(STATE_CHANGE_SIBLINGS, |out| {
-                    put_siblings(out, &change.siblings, Source::Update)
+                    put_siblings(out, &change.siblings, Source::Update);
                 });
                 put_after_siblings(&mut Writer::new(&mut out.bytes), change);
             });
@@ -85,7 +85,7 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
             // Protobuf merges repeated occurrences of a message, so this completes the put.
             out.put_field(INPUT_CLIENT, |out| {
                 out.put_field(CLIENT_REQUEST_PUT, |out| {
-                    out.put_value(PUT_DATA, data.clone(), None)
+                    out.put_value(PUT_DATA, data.clone(), None);
                 });
             });
         }
@@ -137,6 +137,10 @@ fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
 }
 
 /// Decodes an input. Its values are slices of `bytes`.
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "all decoders take their bytes alike"
+)]
 pub fn decode_input(bytes: Bytes) -> Result<Input, DecodeError> {
     codec::decode(&bytes)
 }
@@ -148,6 +152,10 @@ pub fn encode_config(config: &Config) -> Vec<u8> {
 }
 
 /// Decodes a configuration. A setting that the recording release did not have is off, or zero.
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "all decoders take their bytes alike"
+)]
 pub fn decode_config(bytes: Bytes) -> Result<Config, DecodeError> {
     codec::decode(&bytes)
 }
@@ -157,6 +165,10 @@ pub fn encode_boot(boot: &Boot) -> Vec<u8> {
     codec::encode(boot)
 }
 
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "all decoders take their bytes alike"
+)]
 pub fn decode_boot(bytes: Bytes) -> Result<Boot, DecodeError> {
     codec::decode(&bytes)
 }

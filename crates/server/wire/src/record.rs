@@ -120,6 +120,10 @@ fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), EncodeE
 }
 
 /// Decodes a record. Its values are slices of `bytes`.
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "all decoders take their bytes alike"
+)]
 pub fn decode_record(bytes: Bytes) -> Result<Record, DecodeError> {
     crate::error::check_limit("bytes of a record", bytes.len(), RECORD_BYTES_MAX)?;
     codec::decode(&bytes)

@@ -76,7 +76,7 @@ impl Faults {
 
     pub fn schedule_first_events(&mut self, scenario: &ScenarioFile, queue: &mut EventQueue) {
         for (index, fault) in scenario.fault.iter().enumerate() {
-            queue.schedule_at(fault.at().ns(), Event::Fault { index });
+            queue.schedule_at(fault.at.ns(), Event::Fault { index });
         }
         if let Some(at_ns) = self.first_draw_ns(scenario) {
             queue.schedule_at(at_ns, Event::NemesisFault);
@@ -89,7 +89,7 @@ impl Faults {
     /// Returns the listed and the generated faults, sorted by time.
     pub fn spelled_out(&self, scenario: &ScenarioFile) -> Vec<Fault> {
         let mut faults = [&scenario.fault[..], &self.drawn].concat();
-        faults.sort_by_key(Fault::at);
+        faults.sort_by_key(|fault| fault.at);
         faults
     }
 

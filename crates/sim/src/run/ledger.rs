@@ -503,7 +503,7 @@ impl Simulator<'_> {
                 None => read.delete(options),
             },
             (1 | 2, Some(Kind::Counter)) => ClientOp::Update {
-                op: Op::Counter(-(entries::entry(number) as i64)),
+                op: Op::Counter(-entries::weight(number)),
                 context: None,
                 options,
             },

@@ -24,7 +24,7 @@ use super::faults::fault_log::{FaultLog, Strike};
 use super::observers::meter::Meter;
 use crate::report::Feature;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::share;
 use crate::util::node_index::NodeIndex;
@@ -123,14 +123,14 @@ impl Simulator<'_> {
     /// reason to report if it never does.
     pub fn request_membership_change(&mut self, origin: Origin, fault: &Fault) -> Strike {
         let node = NodeIndex::from_number(fault.nodes()[0]);
-        let (counter, change) = match *fault {
-            Fault::Join { .. } => (
+        let (counter, change) = match fault.kind {
+            FaultKind::Join => (
                 Counter::Joins,
                 Change::Join(self.scenario.shares().swap_remove(node.position())),
             ),
-            Fault::Leave { .. } => (Counter::Leaves, Change::Leave),
-            Fault::Reshare { weight, zone, .. } => (Counter::Reshares, Change::Reshare(share(weight, zone))),
-            Fault::Replace { with, .. } => {
+            FaultKind::Leave => (Counter::Leaves, Change::Leave),
+            FaultKind::Reshare { weight, zone } => (Counter::Reshares, Change::Reshare(share(weight, zone))),
+            FaultKind::Replace { with } => {
                 let is_down = self.nodes[node].node.is_none();
                 let departure = if is_down {
                     Departure::Dead

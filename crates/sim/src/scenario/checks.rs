@@ -13,7 +13,7 @@ use cartwheel_core::{InvalidRequest, PUTS_MIN, Quorum, ReapLimits};
 
 use super::key_error::{KeyError, beyond_limit, invalid};
 use super::{DiskSpec, Span};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
 
@@ -22,8 +22,8 @@ const NODES_MAX: u32 = 1_000;
 impl ScenarioFile {
     /// Returns the highest N that the cluster can reach.
     pub(crate) fn n_max(&self) -> u8 {
-        let raised = self.all_faults().filter_map(|fault| match fault {
-            Fault::RaiseN { n, .. } => Some(*n),
+        let raised = self.all_faults().filter_map(|fault| match &fault.kind {
+            FaultKind::RaiseN { n } => Some(*n),
             _ => None,
         });
         raised.fold(self.cluster.n, u8::max)
@@ -70,7 +70,7 @@ impl ScenarioFile {
         }
         for (index, fault) in self.fault.iter().enumerate() {
             for part in fault.parts() {
-                if let Fault::SetType { name, .. } = part {
+                if let FaultKind::SetType { name, .. } = &part.kind {
                     check_name(&format!("fault[{index}]"), name)?;
                 }
             }
@@ -358,7 +358,11 @@ impl ScenarioFile {
     }
 
     fn check_aimed_faults(&self, faults: &[Fault]) -> Result<(), KeyError> {
-        if faults.is_empty() || faults.iter().any(|fault| matches!(fault, Fault::After { .. })) {
+        if faults.is_empty()
+            || faults
+                .iter()
+                .any(|fault| matches!(fault.kind, FaultKind::After { .. }))
+        {
             return invalid(".after.then", "allowed: one or more faults other than `after`");
         }
 
@@ -384,7 +388,7 @@ impl ScenarioFile {
         if fault.every().is_some_and(|every| every < Span::from_ms(1)) {
             return invalid("", "every below 1ms; allowed: 1ms or more");
         }
-        let at = fault.at();
+        let at = fault.at;
         if at > self.duration {
             return beyond_limit(
                 "",
@@ -402,8 +406,8 @@ impl ScenarioFile {
         let kind = self.workload.kind.name();
         let keys_name = self.workload.kind.keys_name();
 
-        match fault {
-            Fault::SetProps {
+        match &fault.kind {
+            FaultKind::SetProps {
                 n_val: Some(n_val), ..
             } if !(1..=n).contains(n_val) => {
                 return beyond_limit(
@@ -412,20 +416,20 @@ impl ScenarioFile {
                     "cluster.n",
                 );
             }
-            Fault::SetProps {
+            FaultKind::SetProps {
                 node_confirms: Some(confirms),
                 ..
             }
-            | Fault::SetType {
+            | FaultKind::SetType {
                 node_confirms: Some(confirms),
                 ..
             } if *confirms > n => {
                 let message = format!("{confirms}; allowed: 0 to {n}");
                 return beyond_limit(format!(".{}.node_confirms", fault.name()), message, "cluster.n");
             }
-            Fault::SetProps { bucket, .. }
-            | Fault::SetQuorums { bucket, .. }
-            | Fault::ResetProps { bucket, .. }
+            FaultKind::SetProps { bucket, .. }
+            | FaultKind::SetQuorums { bucket, .. }
+            | FaultKind::ResetProps { bucket }
                 if *bucket >= buckets =>
             {
                 let last = buckets - 1;
@@ -436,7 +440,7 @@ impl ScenarioFile {
                     &format!("workload.{kind}.buckets - 1"),
                 );
             }
-            Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => {
+            FaultKind::WipeKey { carts } | FaultKind::CorruptRecord { carts } => {
                 if let Some(cart) = carts.iter().find(|cart| **cart >= keys) {
                     let last = keys - 1;
                     let message = format!("cart {cart}; allowed: 0 to {last}");
@@ -447,8 +451,8 @@ impl ScenarioFile {
                     );
                 }
             }
-            Fault::After { then, .. } => self.check_aimed_faults(then)?,
-            Fault::RaiseN { n, .. } => {
+            FaultKind::After { then, .. } => self.check_aimed_faults(then)?,
+            FaultKind::RaiseN { n } => {
                 let nodes = (self.cluster.nodes + self.cluster.spares).min(PREFERENCE_LIST_MAX as u32);
                 check_range(
                     ".raise_n.n",
@@ -457,11 +461,13 @@ impl ScenarioFile {
                     None,
                 )?;
             }
-            Fault::Reshare { weight, .. } => check_nonzero(".reshare.weight", (*weight).into())?,
-            Fault::LateLink { percent, .. } => check_range(".late_link.percent", *percent, 1..=100, None)?,
-            Fault::NarrowLink { kib, .. } => check_nonzero(".narrow_link.kib", (*kib).into())?,
-            Fault::SlowNode { factor, .. } => check_nonzero(".slow_node.factor", (*factor).into())?,
-            Fault::ReadErrors { one_in: 0, .. } | Fault::WriteErrors { one_in: 0, .. } => {
+            FaultKind::Reshare { weight, .. } => check_nonzero(".reshare.weight", (*weight).into())?,
+            FaultKind::LateLink { percent, .. } => {
+                check_range(".late_link.percent", *percent, 1..=100, None)?;
+            }
+            FaultKind::NarrowLink { kib, .. } => check_nonzero(".narrow_link.kib", (*kib).into())?,
+            FaultKind::SlowNode { factor } => check_nonzero(".slow_node.factor", (*factor).into())?,
+            FaultKind::ReadErrors { one_in: 0 } | FaultKind::WriteErrors { one_in: 0 } => {
                 return invalid("", "one_in 0; allowed: 1 or more");
             }
             _ => {}

@@ -33,45 +33,45 @@ pub enum Counter {
     RequestsRepeated,
     /// A node started throttling its background work, because client requests had become slow.
     BackgroundThrottles,
-    /// See [`Fault::Crash`](crate::scenario::Fault::Crash).
+    /// See [`FaultKind::Crash`](crate::scenario::FaultKind::Crash).
     Crashes,
     /// A crash lost updates that had not been synced.
     UnsyncedUpdatesLost,
-    /// See [`Fault::Partition`](crate::scenario::Fault::Partition).
+    /// See [`FaultKind::Partition`](crate::scenario::FaultKind::Partition).
     Partitions,
-    /// See [`Fault::OneWay`](crate::scenario::Fault::OneWay).
+    /// See [`FaultKind::OneWay`](crate::scenario::FaultKind::OneWay).
     OneWayCuts,
     /// Some pairs of nodes could no longer communicate.
     PartialPartitions,
     /// A link started dropping replies.
     AckDrops,
-    /// See [`Fault::SlowNode`](crate::scenario::Fault::SlowNode).
+    /// See [`FaultKind::SlowNode`](crate::scenario::FaultKind::SlowNode).
     SlowNodes,
-    /// See [`Fault::LateLink`](crate::scenario::Fault::LateLink).
+    /// See [`FaultKind::LateLink`](crate::scenario::FaultKind::LateLink).
     LateLinks,
-    /// See [`Fault::WipeDisk`](crate::scenario::Fault::WipeDisk).
+    /// See [`FaultKind::WipeDisk`](crate::scenario::FaultKind::WipeDisk).
     DiskWipes,
-    /// See [`Fault::Restart`](crate::scenario::Fault::Restart).
+    /// See [`FaultKind::Restart`](crate::scenario::FaultKind::Restart).
     Restarts,
     /// A node restarted from a stale copy of its disk.
     DiskRestores,
     /// A second process was started on a copy of a running node's disk.
     CopiesBeside,
-    /// See [`Fault::WipeKey`](crate::scenario::Fault::WipeKey).
+    /// See [`FaultKind::WipeKey`](crate::scenario::FaultKind::WipeKey).
     KeyWipes,
-    /// See [`Fault::CorruptRecord`](crate::scenario::Fault::CorruptRecord).
+    /// See [`FaultKind::CorruptRecord`](crate::scenario::FaultKind::CorruptRecord).
     CorruptRecords,
-    /// See [`Fault::ClockJump`](crate::scenario::Fault::ClockJump).
+    /// See [`FaultKind::ClockJump`](crate::scenario::FaultKind::ClockJump).
     ClockJumps,
-    /// See [`Fault::Pause`](crate::scenario::Fault::Pause).
+    /// See [`FaultKind::Pause`](crate::scenario::FaultKind::Pause).
     Pauses,
-    /// See [`Fault::Suspend`](crate::scenario::Fault::Suspend).
+    /// See [`FaultKind::Suspend`](crate::scenario::FaultKind::Suspend).
     Suspends,
-    /// See [`Fault::CrashLoop`](crate::scenario::Fault::CrashLoop).
+    /// See [`FaultKind::CrashLoop`](crate::scenario::FaultKind::CrashLoop).
     CrashLoops,
     /// A network partition started flapping.
     Flappings,
-    /// See [`Fault::RollingRestart`](crate::scenario::Fault::RollingRestart).
+    /// See [`FaultKind::RollingRestart`](crate::scenario::FaultKind::RollingRestart).
     RollingRestarts,
     /// A disk started acknowledging syncs without performing them.
     LyingSyncs,
@@ -79,17 +79,17 @@ pub enum Counter {
     SyncedUpdatesLost,
     /// On startup, the last batch in the journal was incomplete.
     TornBatches,
-    /// See [`Fault::DamageDisk`](crate::scenario::Fault::DamageDisk).
+    /// See [`FaultKind::DamageDisk`](crate::scenario::FaultKind::DamageDisk).
     DamagedDisks,
     /// On startup, a store detected that it had lost data, and continued with a new store ID.
     StoresRenewed,
-    /// See [`Fault::SyncErrors`](crate::scenario::Fault::SyncErrors).
+    /// See [`FaultKind::SyncErrors`](crate::scenario::FaultKind::SyncErrors).
     SyncErrors,
-    /// See [`Fault::ReadErrors`](crate::scenario::Fault::ReadErrors).
+    /// See [`FaultKind::ReadErrors`](crate::scenario::FaultKind::ReadErrors).
     ReadErrors,
-    /// See [`Fault::WriteErrors`](crate::scenario::Fault::WriteErrors).
+    /// See [`FaultKind::WriteErrors`](crate::scenario::FaultKind::WriteErrors).
     WriteErrors,
-    /// See [`Fault::DiskFull`](crate::scenario::Fault::DiskFull).
+    /// See [`FaultKind::DiskFull`](crate::scenario::FaultKind::DiskFull).
     FullDisks,
     /// The network lost a message.
     MessagesLost,
@@ -115,15 +115,15 @@ pub enum Counter {
     Amnesias,
     /// A node reaped a tombstone.
     TombstonesReaped,
-    /// See [`Fault::Join`](crate::scenario::Fault::Join).
+    /// See [`FaultKind::Join`](crate::scenario::FaultKind::Join).
     Joins,
-    /// See [`Fault::Leave`](crate::scenario::Fault::Leave).
+    /// See [`FaultKind::Leave`](crate::scenario::FaultKind::Leave).
     Leaves,
-    /// See [`Fault::Replace`](crate::scenario::Fault::Replace).
+    /// See [`FaultKind::Replace`](crate::scenario::FaultKind::Replace).
     Replacements,
     /// An operator declared a node dead.
     Removals,
-    /// See [`Fault::SetProps`](crate::scenario::Fault::SetProps).
+    /// See [`FaultKind::SetProps`](crate::scenario::FaultKind::SetProps).
     PropsSet,
     /// A message was delayed, so that later messages overtook it.
     MessagesDelayed,
@@ -145,7 +145,7 @@ pub enum Counter {
     Updates,
     /// A client ran a scan, which reads several keys.
     Scans,
-    /// See [`Fault::SetType`](crate::scenario::Fault::SetType).
+    /// See [`FaultKind::SetType`](crate::scenario::FaultKind::SetType).
     TypesSet,
     /// An administrator of `settings_every` changed a user, a grant or a property.
     SettingsChanged,
@@ -165,13 +165,13 @@ pub enum Counter {
     Kills,
     /// All nodes lost power.
     PowerCuts,
-    /// See [`Fault::RestoreCluster`](crate::scenario::Fault::RestoreCluster).
+    /// See [`FaultKind::RestoreCluster`](crate::scenario::FaultKind::RestoreCluster).
     ClusterRestores,
     /// An operator copied the disks of stopped nodes.
     StoppedCopies,
     /// An operator restored the copies of stopped nodes.
     Rollbacks,
-    /// See [`Fault::DiskStall`](crate::scenario::Fault::DiskStall).
+    /// See [`FaultKind::DiskStall`](crate::scenario::FaultKind::DiskStall).
     DiskStalls,
     /// A member's weight or zone changed.
     Reshares,

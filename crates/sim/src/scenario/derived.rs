@@ -3,7 +3,7 @@
 use cartwheel_toml::value_at;
 use toml::de::DeTable;
 
-use super::faults::Fault;
+use super::faults::FaultKind;
 use super::file::ScenarioFile;
 use super::{ArrivalSpec, Span};
 
@@ -64,8 +64,9 @@ impl ScenarioFile {
         }
 
         if lacks("cluster.spares") {
-            let joiners = self.all_faults().filter_map(|fault| match fault {
-                Fault::Join { node, .. } | Fault::Replace { with: node, .. } => Some(*node),
+            let joiners = self.all_faults().filter_map(|fault| match &fault.kind {
+                FaultKind::Join => fault.node,
+                FaultKind::Replace { with } => Some(*with),
                 _ => None,
             });
             self.cluster.spares = joiners.max().unwrap_or(0).saturating_sub(self.cluster.nodes);
@@ -86,7 +87,7 @@ impl ScenarioFile {
             let ends = self
                 .fault
                 .iter()
-                .map(|fault| fault.at().ns().saturating_add(fault.lasts_ns().unwrap_or(0)));
+                .map(|fault| fault.at.ns().saturating_add(fault.lasts_ns().unwrap_or(0)));
             let last_ns = ends
                 .chain(self.visit.iter().map(|visit| visit.at.ns()))
                 .max()

@@ -10,7 +10,7 @@ use super::{
     ReadPolicySpec, Span, VisitSpec, WorkloadSpec, ZoneSpec, millis,
 };
 use crate::scenario::expect::ExpectSpec;
-use crate::scenario::faults::{DiskDamage, Fault};
+use crate::scenario::faults::{DiskDamage, Fault, FaultKind};
 use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::origin::Origin;
 
@@ -183,10 +183,10 @@ impl ScenarioFile {
 
 /// Returns whether `fault` brings back earlier contents of a running node's disk.
 fn needs_snapshot(fault: &Fault) -> bool {
-    match fault {
-        Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. } => true,
-        Fault::RestoreCluster { back, .. } => !back.is_zero(),
-        Fault::DamageDisk { what, .. } => matches!(what, DiskDamage::Block | DiskDamage::Table),
+    match &fault.kind {
+        FaultKind::RestoreDisk { .. } | FaultKind::StartCopy { .. } | FaultKind::CopyBeside { .. } => true,
+        FaultKind::RestoreCluster { back, .. } => !back.is_zero(),
+        FaultKind::DamageDisk { what } => matches!(what, DiskDamage::Block | DiskDamage::Table),
         _ => false,
     }
 }

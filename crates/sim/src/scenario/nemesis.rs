@@ -6,7 +6,7 @@ use super::millis;
 use super::units::{Probability, Span};
 
 #[cfg(doc)]
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 
 /// Defines the faults that the nemesis can generate. Each has a kind, and a weight named after the fault.
 macro_rules! random_faults {
@@ -22,7 +22,7 @@ macro_rules! random_faults {
             #[serde(default = "millis::<1_000>")]
             pub lasts: Span,
             $(
-                #[doc = concat!("Weight of [`Fault::", stringify!($kind), "`].")]
+                #[doc = concat!("Weight of [`FaultKind::", stringify!($kind), "`].")]
                 #[serde(default)]
                 pub $weight: u32,
             )*
@@ -50,12 +50,12 @@ macro_rules! random_faults {
         /// A kind of fault, which the nemesis picks in proportion to its [weight](NemesisSpec::weights).
         #[allow(missing_docs, reason = "the variants are named after the faults")]
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum FaultKind { $($kind,)* }
+        pub enum RandomFault { $($kind,)* }
 
         impl NemesisSpec {
             /// Returns every kind of fault, with its name in scenario files and its weight.
-            pub fn weights(&self) -> Vec<(FaultKind, &'static str, u32)> {
-                vec![$((FaultKind::$kind, stringify!($weight), self.$weight)),*]
+            pub fn weights(&self) -> Vec<(RandomFault, &'static str, u32)> {
+                vec![$((RandomFault::$kind, stringify!($weight), self.$weight)),*]
             }
         }
     };

@@ -87,24 +87,23 @@ impl<T: Copy> NodeSetting<T> for T {
 }
 
 macro_rules! conversions {
-    ($($key:ty, $setting:ty: $apply:expr, $adopt:expr;)+) => {$(
+    ($($key:ty, $setting:ty: |$from_key:ident| $apply:expr, |$from_setting:ident| $adopt:expr;)+) => {$(
         impl NodeSetting<$setting> for $key {
             fn apply_to(&self, setting: &mut $setting) {
-                let apply: fn($key) -> $setting = $apply;
-                *setting = apply(*self);
+                let $from_key = *self;
+                *setting = $apply;
             }
 
-            fn adopt(&mut self, setting: &$setting) {
-                let adopt: fn($setting) -> $key = $adopt;
-                *self = adopt(*setting);
+            fn adopt(&mut self, &$from_setting: &$setting) {
+                *self = $adopt;
             }
         }
     )+};
 }
 
 conversions! {
-    QuorumSpec, Quorum: |quorum| quorum.0, QuorumSpec;
-    Span, Duration: Span::duration, span;
+    QuorumSpec, Quorum: |quorum| quorum.0, |quorum| QuorumSpec(quorum);
+    Span, Duration: |time| time.duration(), |time| span(time);
     Span, Option<Duration>: |time| (!time.is_zero()).then(|| time.duration()), |time| span(time.unwrap_or_default());
     TargetSpec, Option<Duration>: |target| target.0.map(Span::duration), |target| TargetSpec(target.map(span));
     u32, Option<u64>: |bytes| Some(bytes.into()), |bytes| bytes.map_or(u32::MAX, |bytes| bytes as u32);

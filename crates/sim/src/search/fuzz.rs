@@ -1,20 +1,18 @@
 //! Fuzzing campaigns, which run many seeds in parallel.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::panic::{self, AssertUnwindSafe};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::{Mutex, MutexGuard};
-
+pub use cartwheel_campaign::{FailurePolicy, Shard};
+use cartwheel_campaign::{SeedResult, run_seeds};
 use cartwheel_check::Judgement;
+use parking_lot::Mutex;
 
 use crate::explain::text::faults::missed_fault;
 use crate::report::pairs::FeaturePairs;
 use crate::report::states::ReachedStates;
 use crate::report::{Report, SettingsCoverage, Verdict};
 use crate::scenario::counter::Counter;
-use crate::util::parallel;
 
 /// The combined results of a campaign's runs.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -64,58 +62,8 @@ pub struct Campaign {
     pub settings: SettingsCoverage,
 }
 
-/// What a campaign does when a seed fails.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FailurePolicy {
-    /// Stop, and report only the first failing seed. All seeds before it are run, so that seed does not
-    /// depend on the number of threads.
-    Stop,
-    /// Continue, and keep the report of every failing run.
-    KeepGoing,
-}
-
-/// The subset of seeds that one of several machines runs: every `of`th seed, starting with the `shard`th.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shard {
-    /// The number of this shard, starting at 1.
-    pub shard: u64,
-    /// The total number of shards.
-    pub of: u64,
-}
-
-impl Shard {
-    /// The single shard that contains all seeds.
-    pub const WHOLE: Self = Self { shard: 1, of: 1 };
-
-    /// Returns the seeds in `all` that belong to this shard.
-    pub fn seeds(self, all: Range<u64>) -> impl Iterator<Item = u64> + Clone + Send {
-        all.skip(usize::try_from(self.shard - 1).unwrap_or(usize::MAX))
-            .step_by(usize::try_from(self.of).unwrap_or(usize::MAX))
-    }
-
-    /// Returns the number of seeds in `all` that belong to this shard.
-    pub fn count(self, all: &Range<u64>) -> u64 {
-        let from_first = all.end.saturating_sub(all.start).saturating_sub(self.shard - 1);
-        from_first.div_ceil(self.of)
-    }
-}
-
-/// Parses `I/N`.
-pub fn parse_shard(text: &str) -> Option<Shard> {
-    let (shard, of) = text.split_once('/')?;
-    let shard = shard.parse().ok()?;
-    let of = of.parse().ok()?;
-    (1..=of).contains(&shard).then_some(Shard { shard, of })
-}
-
-/// Parses `FROM..TO`, or a count of seeds starting at 0. Returns `None` for an empty range.
-pub fn parse_seeds(text: &str) -> Option<Range<u64>> {
-    let (from, to) = text.split_once("..").unwrap_or(("0", text));
-    Some(from.parse().ok()?..to.parse().ok()?).filter(|seeds| !seeds.is_empty())
-}
-
-/// Calls `run` for each of `seeds` on `threads` threads. If `run` returns `None`, the campaign stops and that
-/// seed does not count.
+/// Calls `run` for each of `seeds`, which ascend, on `threads` threads. If `run` returns `None`, the campaign stops and
+/// that seed does not count.
 ///
 /// `progress` receives the report of each run and returns whether to continue. Which seeds fail does not
 /// depend on the number of threads.
@@ -126,89 +74,39 @@ pub fn fuzz(
     run: impl Fn(u64) -> Option<Report> + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
-    let fuzzer = Fuzzer::new(threads, on_failure);
-    fuzzer.run(seeds, run, progress);
-    fuzzer.finish()
+    fuzz_and_tally(seeds, threads, on_failure, run, |report, _| progress(report))
 }
 
-/// A campaign in progress.
-pub struct Fuzzer {
+/// Like [`fuzz`], but `progress` also receives the totals so far, which include its report, and can add to them. The
+/// failures are added at the end.
+pub fn fuzz_and_tally(
+    seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
     on_failure: FailurePolicy,
-    is_stopped: AtomicBool,
-    campaign: Mutex<Campaign>,
-}
+    run: impl Fn(u64) -> Option<Report> + Sync,
+    progress: impl Fn(&Report, &mut Campaign) -> bool + Sync,
+) -> Campaign {
+    let campaign = Mutex::new(Campaign::default());
+    let is_stopped = AtomicBool::new(false);
+    let seeds = seeds.take_while(|_| !is_stopped.load(Ordering::Relaxed));
+    let others = (1..threads).map(drop);
 
-impl Fuzzer {
-    /// Creates a campaign that has run no seeds.
-    pub fn new(threads: usize, on_failure: FailurePolicy) -> Self {
-        Self {
-            threads,
-            on_failure,
-            is_stopped: AtomicBool::new(false),
-            campaign: Mutex::default(),
-        }
-    }
-
-    /// Returns the results so far. They include a run by the time that `progress` receives its report.
-    pub fn campaign(&self) -> MutexGuard<'_, Campaign> {
-        self.campaign.lock()
-    }
-
-    /// Runs `seeds` as described for [`fuzz`].
-    pub fn run(
-        &self,
-        seeds: impl Iterator<Item = u64> + Send,
-        run: impl Fn(u64) -> Option<Report> + Sync,
-        progress: impl Fn(&Report) -> bool + Sync,
-    ) {
-        parallel::map(self.threads, self.until_stopped(seeds), |seed| {
-            self.run_seed(seed, &run, &progress);
+    let failures = run_seeds(seeds, (), others, on_failure, |(), seed| {
+        let report = run(seed).map(Report::into_part_of_campaign);
+        let may_continue = report.as_ref().is_some_and(|report| {
+            let mut campaign = campaign.lock();
+            campaign.add(report);
+            progress(report, &mut campaign)
         });
-    }
-
-    /// Returns the final results.
-    pub fn finish(self) -> Campaign {
-        let mut campaign = std::mem::take(&mut *self.campaign());
-        campaign.failures.sort_by_key(|report| report.seed);
-        if self.on_failure == FailurePolicy::Stop {
-            // All seeds below the first failing one were run. Which later ones ran depends on thread timing,
-            // so drop them.
-            campaign.failures.truncate(1);
+        is_stopped.fetch_or(!may_continue, Ordering::Relaxed);
+        match report {
+            Some(report) if !report.expectations_hold => SeedResult::Failed(report),
+            _ => SeedResult::Passed,
         }
-        campaign
-    }
-
-    /// Yields `seeds` until the campaign stops. Unlike `take_while`, this consumes no seed after the stop.
-    fn until_stopped(&self, mut seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = u64> {
-        std::iter::from_fn(move || {
-            if self.is_stopped.load(Ordering::Relaxed) {
-                None
-            } else {
-                seeds.next()
-            }
-        })
-    }
-
-    fn stop(&self) {
-        self.is_stopped.store(true, Ordering::Relaxed);
-    }
-
-    fn run_seed(&self, seed: u64, run: impl Fn(u64) -> Option<Report>, progress: impl Fn(&Report) -> bool) {
-        // Catch a panic to stop the other threads, and to name the seed.
-        let result = panic::catch_unwind(AssertUnwindSafe(|| run(seed).map(Report::into_part_of_campaign)));
-        let Ok(Some(report)) = result else {
-            self.stop();
-            assert!(result.is_ok(), "the run of seed {seed} panicked");
-            return;
-        };
-
-        self.campaign().add(&report);
-        let may_continue = progress(&report);
-        let stops_at_failure = !report.expectations_hold && self.on_failure == FailurePolicy::Stop;
-        if !may_continue || stops_at_failure {
-            self.stop();
-        }
+    });
+    Campaign {
+        failures,
+        ..campaign.into_inner()
     }
 }
 
@@ -279,9 +177,7 @@ impl Campaign {
             *violated += result.violations();
         }
 
-        if !report.expectations_hold {
-            self.failures.push(report.clone());
-        } else if report.verdict == Verdict::Red {
+        if report.expectations_hold && report.verdict == Verdict::Red {
             self.expected_red += 1;
             self.expected_losses += report.lost_writes;
         }

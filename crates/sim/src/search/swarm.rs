@@ -34,7 +34,7 @@ mod small_limits;
 mod upheaval;
 mod workload;
 
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Probability, TypeSpec};
 use crate::streams::{Component, Stream, Streams};
@@ -190,12 +190,12 @@ fn has_only_random_faults(scenario: &ScenarioFile) -> bool {
 
 fn is_setting(fault: &Fault) -> bool {
     matches!(
-        fault,
-        Fault::SetProps { .. }
-            | Fault::SetQuorums { .. }
-            | Fault::ResetProps { .. }
-            | Fault::SetType { .. }
-            | Fault::ClockJump { .. }
+        fault.kind,
+        FaultKind::SetProps { .. }
+            | FaultKind::SetQuorums { .. }
+            | FaultKind::ResetProps { .. }
+            | FaultKind::SetType { .. }
+            | FaultKind::ClockJump { .. }
     )
 }
 

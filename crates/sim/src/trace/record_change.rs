@@ -168,6 +168,10 @@ impl State {
         entries::of(&self.siblings)
     }
 
+    pub fn doubled_entries(&self) -> Entries {
+        entries::doubled(&self.siblings)
+    }
+
     /// Describes the versions by their writes, such as `w3+w7`.
     pub fn names(&self) -> String {
         let name = |(write, version): (&Option<WriteId>, &Version)| {

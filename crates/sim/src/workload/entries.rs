@@ -2,8 +2,9 @@
 //!
 //! The *ledger* (`run/ledger.rs`) writes numbered entries to a few keys of every kind, and an oracle checks
 //! which entries each key contains. Entry 3, for example, is the byte 3 as a plain value or an element of a
-//! set, a field with that name in a map, and an increment of 4³ in a counter. Every third entry is a
-//! decrement instead, so that counters also fall below zero.
+//! set, a field with that name in a map, and an increment of its own in a counter (`entries/increments.rs`).
+
+mod increments;
 
 use std::sync::Arc;
 
@@ -18,14 +19,13 @@ use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Siblings,
 use cartwheel_core::{ClientOp, Key, Update, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::scenario::faults::Fault;
+pub use self::increments::weight;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 
-/// A bit set of entries. Each entry has two bits, and the higher one shows that a counter counted it twice.
-pub type Entries = u64;
+/// A set of entries, with one bit for each number.
+pub type Entries = u32;
 
-/// The higher bit of every entry.
-pub const DOUBLED: Entries = 0xAAAA_AAAA_AAAA_AAAA;
 /// The number of entries that fit in an increment.
 pub const ENTRIES_MAX: u8 = 30;
 pub const PREFIX: &str = "ledger-";
@@ -60,8 +60,8 @@ pub fn keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
 
     let keeps_siblings =
         scenario.policy() == Policy::KeepSiblings && !scenario.all_faults().any(drops_siblings);
-    let bucket_type = scenario.all_faults().find_map(|fault| match fault {
-        Fault::SetType { name, .. } => Some(name.as_bytes()),
+    let bucket_type = scenario.all_faults().find_map(|fault| match &fault.kind {
+        FaultKind::SetType { name, .. } => Some(name.as_bytes()),
         _ => None,
     });
 
@@ -84,8 +84,8 @@ pub fn keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
 }
 
 fn drops_siblings(fault: &Fault) -> bool {
-    match *fault {
-        Fault::SetProps {
+    match fault.kind {
+        FaultKind::SetProps {
             allow_mult,
             last_write_wins,
             ..
@@ -111,7 +111,7 @@ pub fn shared_keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
 
 /// Returns the set that contains only entry `number`.
 pub fn entry(number: u8) -> Entries {
-    1 << (2 * number)
+    1 << number
 }
 
 /// Returns the request that writes entry `number`. Only a plain value supersedes the versions in `context`.
@@ -134,7 +134,7 @@ pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOpt
         updates: vec![(bytes.clone(), op)],
     };
     let op = match kind {
-        Kind::Counter => Op::Counter(sign(number) * entry(number) as i64),
+        Kind::Counter => Op::Counter(increments::of_entry(number)),
         Kind::Set => Op::Set(add),
         Kind::GSet => Op::GSet(add.adds),
         Kind::Hll => Op::Hll {
@@ -269,44 +269,46 @@ fn field_kind(number: u8) -> FieldKind {
     kinds[usize::from(number) % kinds.len()]
 }
 
+/// Returns the entries in `state`.
 pub fn of(state: &Siblings) -> Entries {
+    counted(state, 1)
+}
+
+/// Returns the entries that a counter in `state` has counted more than once.
+pub fn doubled(state: &Siblings) -> Entries {
+    counted(state, 2)
+}
+
+/// Returns the entries that `state` has at least `times` times. Only a counter can have one more than once.
+fn counted(state: &Siblings, times: i128) -> Entries {
     let Some(value) = MergedValue::of_any(state) else {
-        let plain = state.versions().iter().filter_map(|version| {
-            if let Value::Data(bytes) = &version.value {
-                Some(bytes)
-            } else {
-                None
-            }
-        });
+        let plain = state
+            .versions()
+            .iter()
+            .filter_map(|version| match &version.value {
+                Value::Data(bytes) if times == 1 => Some(bytes),
+                _ => None,
+            });
         return of_elements(plain);
     };
 
     match value.state() {
-        State::Counter(counter) => of_count(counter.value()),
+        State::Counter(counter) => {
+            let counts = increments::counts(counter.value());
+            counts
+                .filter(|(_, count)| *count >= times)
+                .map(|(number, _)| entry(number))
+                .sum()
+        }
+        State::Map(map) => of_fields(map, times),
+        _ if times > 1 => 0,
         State::Set(set) => of_elements(set.elements()),
         State::GSet(set) => of_elements(set.elements()),
-        State::Map(map) => of_fields(map),
         State::Hll(hll) => {
             let is_added = |number: &u8| hll.registers()[hll_register(*number)] > 0;
             (0..ENTRIES_MAX).filter(is_added).map(entry).sum()
         }
     }
-}
-
-fn sign(number: u8) -> i64 {
-    if number % 3 == 2 { -1 } else { 1 }
-}
-
-/// Splits a counter's value into how often it has counted each entry.
-fn of_count(mut count: i128) -> Entries {
-    let mut entries = 0;
-    for number in 0..(Entries::BITS / 2) as u8 {
-        let sign = i128::from(sign(number));
-        let times = (sign * count).rem_euclid(4);
-        entries += times as Entries * entry(number);
-        count = (count - sign * times) / 4;
-    }
-    entries
 }
 
 fn hll_register(number: u8) -> usize {
@@ -317,26 +319,15 @@ fn of_elements<'a>(elements: impl IntoIterator<Item = &'a Bytes>) -> Entries {
     elements.into_iter().fold(0, |all, bytes| all | entry(bytes[0]))
 }
 
-fn of_fields(map: &Map) -> Entries {
+fn of_fields(map: &Map, times: i128) -> Entries {
     let entries = map.0.iter().map(|(field, held)| match &held.value {
+        FieldValue::Counter(counter) if counter.value() >= times => entry(field.name[0]),
+        FieldValue::Map(inner) => of_fields(inner, times),
+        _ if times > 1 => 0,
         FieldValue::Set(set) => of_elements(set.elements()),
-        // A count of 2 or more sets the entry's higher bit, without spilling into the next entry.
-        FieldValue::Counter(counter) => entry(field.name[0]) * counter.value().min(2) as Entries,
-        FieldValue::Flag(flag) => entry(field.name[0]) * Entries::from(flag.is_on()),
+        FieldValue::Flag(flag) if flag.is_on() => entry(field.name[0]),
         FieldValue::Register(register) => of_elements(register.value()),
-        FieldValue::Map(inner) => of_fields(inner),
+        FieldValue::Counter(_) | FieldValue::Flag(_) => 0,
     });
-    entries.sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_count_shows_its_entries_whatever_their_signs() {
-        assert_eq!(of_count(1 - 16), entry(0) | entry(2));
-        assert_eq!(of_count(-2 * 16 + 64), (2 * entry(2)) | entry(3));
-        assert_eq!(of_count(-16 - 1_024), entry(2) | entry(5));
-    }
+    entries.fold(0, |all, entries| all | entries)
 }

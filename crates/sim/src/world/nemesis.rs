@@ -13,9 +13,9 @@ pub use self::budget::Budget;
 pub(crate) use self::budget::lossy_nodes;
 use self::budget::{NO_LOSS_LEFT, fewest_homes};
 use self::follow_up::FollowUp;
-use crate::scenario::faults::{DiskDamage, Fault, Stall, Trigger};
+use crate::scenario::faults::{DiskDamage, Fault, FaultKind, Stall, Trigger};
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::nemesis::{FaultKind, NemesisSpec};
+use crate::scenario::nemesis::{NemesisSpec, RandomFault};
 use crate::scenario::{ClusterSpec, Span};
 use crate::streams::{Component, Stream, Streams};
 
@@ -62,7 +62,7 @@ pub(crate) struct Nemesis {
     /// The time of the last listed fault that loses data, until it has passed.
     last_listed_loss: Option<Span>,
     /// The second fault of a pair, which is injected right after the first.
-    next_fault: Option<(FaultKind, Fault)>,
+    next_fault: Option<(RandomFault, Fault)>,
     /// The node of the last generated `copy_stopped`.
     copied_node: Option<u32>,
     follow_up: Option<FollowUp>,
@@ -95,7 +95,12 @@ impl Nemesis {
     pub fn against(mut self, scenario: &ScenarioFile) -> Self {
         self.budget = Budget::left_by(scenario);
         let loses_data = |fault: &&Fault| fault.parts().iter().any(|part| !lossy_nodes(part).is_empty());
-        self.last_listed_loss = scenario.fault.iter().filter(loses_data).map(Fault::at).max();
+        self.last_listed_loss = scenario
+            .fault
+            .iter()
+            .filter(loses_data)
+            .map(|fault| fault.at)
+            .max();
         self.node_confirms_max = self.node_confirms_max.min(fewest_homes(scenario));
         self
     }
@@ -119,7 +124,7 @@ impl Nemesis {
     ///
     /// `up` lists the running nodes, numbered from 1. `down` is the number of nodes that are down but will
     /// come back.
-    pub(crate) fn draw(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
+    pub(crate) fn draw(&mut self, up: &[u32], down: usize) -> (RandomFault, Draw) {
         if let Some((kind, fault)) = self.next_fault.take() {
             return (kind, Ok(fault));
         }
@@ -134,7 +139,7 @@ impl Nemesis {
         (kind, fault)
     }
 
-    fn draw_fault(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
+    fn draw_fault(&mut self, up: &[u32], down: usize) -> (RandomFault, Draw) {
         let lasts = self.draw_duration();
         let kind = self.draw_kind();
         let Some(&node) = up.get(self.stream.index(up.len())) else {
@@ -148,8 +153,8 @@ impl Nemesis {
     }
 
     /// Generates a fault of this kind at `node`, and charges it to the budget.
-    fn draw_of_kind(&mut self, kind: FaultKind, lasts: Span, node: u32, down: usize) -> Draw {
-        if kind == FaultKind::After {
+    fn draw_of_kind(&mut self, kind: RandomFault, lasts: Span, node: u32, down: usize) -> Draw {
+        if kind == RandomFault::After {
             return self.draw_aimed(node, down);
         }
         let fault = self.draw_settings(kind, lasts, node)?;
@@ -158,21 +163,23 @@ impl Nemesis {
         // lying or a second process is running.
         let can_wait = self.spec.losses_after_healing
             && self.last_listed_loss.is_none()
-            && !matches!(kind, FaultKind::LyingSync | FaultKind::CopyBeside);
+            && !matches!(kind, RandomFault::LyingSync | RandomFault::CopyBeside);
         match self.budget.admit(&fault, down) {
             Err(NO_LOSS_LEFT) if can_wait => {
-                let waiting = Fault::After {
-                    at: Span::default(),
-                    event: Trigger::Healed,
-                    node: None,
-                    then: vec![fault],
-                };
+                let waiting = Fault::once(
+                    Span::default(),
+                    FaultKind::After {
+                        event: Trigger::Healed,
+                        node: None,
+                        then: vec![fault],
+                    },
+                );
                 self.budget.admit(&waiting, down)?;
                 Ok(waiting)
             }
             Err(reason) => Err(reason),
             Ok(()) => {
-                if kind == FaultKind::CopyStopped {
+                if kind == RandomFault::CopyStopped {
                     self.copied_node = Some(node);
                 }
                 Ok(fault)
@@ -181,254 +188,267 @@ impl Nemesis {
     }
 
     /// Generates a fault of this kind, with random values for its remaining settings.
-    fn draw_settings(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
+    fn draw_settings(&mut self, kind: RandomFault, lasts: Span, node: u32) -> Draw {
         let at = Span::default();
         Ok(match kind {
-            FaultKind::Crash => Fault::Crash { at, lasts, node },
-            FaultKind::Kill => Fault::Kill { at, lasts, node },
-            FaultKind::Restart => Fault::Restart { at, lasts, node },
-            FaultKind::Pause => Fault::Pause { at, lasts, node },
-            FaultKind::Suspend => Fault::Suspend { at, lasts, node },
-            FaultKind::PowerCut => Fault::PowerCut { at, lasts },
-            FaultKind::CrashLoop => Fault::CrashLoop {
+            RandomFault::Crash => Fault::new(at, lasts, node, FaultKind::Crash),
+            RandomFault::Kill => Fault::new(at, lasts, node, FaultKind::Kill),
+            RandomFault::Restart => Fault::new(at, lasts, node, FaultKind::Restart),
+            RandomFault::Pause => Fault::new(at, lasts, node, FaultKind::Pause),
+            RandomFault::Suspend => Fault::new(at, lasts, node, FaultKind::Suspend),
+            RandomFault::PowerCut => Fault::lasting(at, lasts, FaultKind::PowerCut),
+            RandomFault::CrashLoop => Fault::new(
                 at,
                 lasts,
                 node,
-                every: self.draw_ms(50, 1_500),
-            },
-            FaultKind::ClockJump => Fault::ClockJump {
+                FaultKind::CrashLoop {
+                    every: self.draw_ms(50, 1_500),
+                },
+            ),
+            RandomFault::ClockJump => Fault::on(
                 at,
                 node,
-                by_ms: self.stream.between(0, 120_000) as i64 - 60_000,
-            },
+                FaultKind::ClockJump {
+                    by_ms: self.stream.between(0, 120_000) as i64 - 60_000,
+                },
+            ),
 
-            FaultKind::RestoreDisk
-            | FaultKind::StartCopy
-            | FaultKind::CopyBeside
-            | FaultKind::RestoreCluster
-            | FaultKind::CopyStopped
-            | FaultKind::RollBack => self.draw_copy_fault(kind, lasts, node)?,
+            RandomFault::RestoreDisk
+            | RandomFault::StartCopy
+            | RandomFault::CopyBeside
+            | RandomFault::RestoreCluster
+            | RandomFault::CopyStopped
+            | RandomFault::RollBack => self.draw_copy_fault(kind, lasts, node)?,
 
-            FaultKind::WipeDisk
-            | FaultKind::WipeKey
-            | FaultKind::CorruptRecord
-            | FaultKind::LyingSync
-            | FaultKind::DamageDisk
-            | FaultKind::ReadErrors
-            | FaultKind::WriteErrors
-            | FaultKind::SyncErrors
-            | FaultKind::DiskFull
-            | FaultKind::DiskStall => self.draw_disk_fault(kind, lasts, node),
+            RandomFault::WipeDisk
+            | RandomFault::WipeKey
+            | RandomFault::CorruptRecord
+            | RandomFault::LyingSync
+            | RandomFault::DamageDisk
+            | RandomFault::ReadErrors
+            | RandomFault::WriteErrors
+            | RandomFault::SyncErrors
+            | RandomFault::DiskFull
+            | RandomFault::DiskStall => self.draw_disk_fault(kind, lasts, node),
 
-            FaultKind::Join
-            | FaultKind::Leave
-            | FaultKind::Replace
-            | FaultKind::RollingRestart
-            | FaultKind::SetProps
-            | FaultKind::Reshare => self.draw_operator_action(kind, node)?,
+            RandomFault::Join
+            | RandomFault::Leave
+            | RandomFault::Replace
+            | RandomFault::RollingRestart
+            | RandomFault::SetProps
+            | RandomFault::Reshare => self.draw_operator_action(kind, node)?,
 
             _ => self.draw_link_fault(kind, lasts, node).ok_or(NO_LINK)?,
         })
     }
 
-    fn draw_copy_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
+    fn draw_copy_fault(&mut self, kind: RandomFault, lasts: Span, node: u32) -> Draw {
         let at = Span::default();
         Ok(match kind {
-            FaultKind::RestoreDisk => Fault::RestoreDisk {
+            RandomFault::RestoreDisk => Fault::new(
                 at,
                 lasts,
                 node,
-                back: self.draw_ms(1, 10_000),
-            },
-            FaultKind::StartCopy => {
+                FaultKind::RestoreDisk {
+                    back: self.draw_ms(1, 10_000),
+                },
+            ),
+            RandomFault::StartCopy => {
                 let back = self.draw_ms(1, 10_000);
                 let starts = self.draw_number(0, 3);
-                Fault::StartCopy {
-                    at,
-                    lasts,
-                    node,
-                    back,
-                    starts,
-                }
+                Fault::new(at, lasts, node, FaultKind::StartCopy { back, starts })
             }
-            FaultKind::CopyBeside => Fault::CopyBeside {
+            RandomFault::CopyBeside => Fault::new(
                 at,
                 lasts,
                 node,
-                back: self.draw_ms(1, 10_000),
-            },
-            FaultKind::RestoreCluster => {
+                FaultKind::CopyBeside {
+                    back: self.draw_ms(1, 10_000),
+                },
+            ),
+            RandomFault::RestoreCluster => {
                 // Ask a clone, because the budget is charged only when the fault is admitted.
                 let is_empty = self.stream.below(2) == 0 && self.budget.clone().may_lose_data(node);
                 let empty = if is_empty { vec![node] } else { Vec::new() };
-                Fault::RestoreCluster {
+                Fault::lasting(
                     at,
                     lasts,
-                    back: Span::default(),
-                    empty,
-                }
+                    FaultKind::RestoreCluster {
+                        back: Span::default(),
+                        empty,
+                    },
+                )
             }
-            FaultKind::CopyStopped => {
+            RandomFault::CopyStopped => {
                 let copies_all = self.stream.below(3) == 0;
                 let nodes = if copies_all { Vec::new() } else { vec![node] };
-                Fault::CopyStopped { at, lasts, nodes }
+                Fault::lasting(at, lasts, FaultKind::CopyStopped { nodes })
             }
-            FaultKind::RollBack => {
+            RandomFault::RollBack => {
                 let node = self.copied_node.ok_or("no copy_stopped had copied a disk")?;
-                Fault::RollBack {
-                    at,
-                    lasts,
-                    nodes: vec![node],
-                }
+                Fault::lasting(at, lasts, FaultKind::RollBack { nodes: vec![node] })
             }
             _ => unreachable!("{kind:?} involves no copy of a disk"),
         })
     }
 
-    fn draw_disk_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Fault {
+    fn draw_disk_fault(&mut self, kind: RandomFault, lasts: Span, node: u32) -> Fault {
         let at = Span::default();
         match kind {
-            FaultKind::WipeDisk => Fault::WipeDisk { at, lasts, node },
-            FaultKind::WipeKey => Fault::WipeKey {
+            RandomFault::WipeDisk => Fault::new(at, lasts, node, FaultKind::WipeDisk),
+            RandomFault::WipeKey => Fault::on(
                 at,
                 node,
-                carts: vec![self.draw_key()],
-            },
-            FaultKind::CorruptRecord => Fault::CorruptRecord {
+                FaultKind::WipeKey {
+                    carts: vec![self.draw_key()],
+                },
+            ),
+            RandomFault::CorruptRecord => Fault::on(
                 at,
                 node,
-                carts: vec![self.draw_key()],
-            },
-            FaultKind::LyingSync => Fault::LyingSync { at, lasts, node },
-            FaultKind::DamageDisk => Fault::DamageDisk {
-                at,
-                lasts,
-                node,
-                what: self.pick(&DAMAGES),
-            },
-            FaultKind::ReadErrors => Fault::ReadErrors {
+                FaultKind::CorruptRecord {
+                    carts: vec![self.draw_key()],
+                },
+            ),
+            RandomFault::LyingSync => Fault::new(at, lasts, node, FaultKind::LyingSync),
+            RandomFault::DamageDisk => Fault::new(
                 at,
                 lasts,
                 node,
-                one_in: self.draw_number(1, 4),
-            },
-            FaultKind::WriteErrors => Fault::WriteErrors {
+                FaultKind::DamageDisk {
+                    what: self.pick(&DAMAGES),
+                },
+            ),
+            RandomFault::ReadErrors => Fault::new(
                 at,
                 lasts,
                 node,
-                one_in: self.draw_number(1, 4),
-            },
-            FaultKind::SyncErrors => Fault::SyncErrors {
+                FaultKind::ReadErrors {
+                    one_in: self.draw_number(1, 4),
+                },
+            ),
+            RandomFault::WriteErrors => Fault::new(
                 at,
                 lasts,
                 node,
-                one_in: self.draw_number(1, 4),
-            },
-            FaultKind::DiskFull => Fault::DiskFull { at, lasts, node },
-            FaultKind::DiskStall => {
+                FaultKind::WriteErrors {
+                    one_in: self.draw_number(1, 4),
+                },
+            ),
+            RandomFault::SyncErrors => Fault::new(
+                at,
+                lasts,
+                node,
+                FaultKind::SyncErrors {
+                    one_in: self.draw_number(1, 4),
+                },
+            ),
+            RandomFault::DiskFull => Fault::new(at, lasts, node, FaultKind::DiskFull),
+            RandomFault::DiskStall => {
                 let what = self.pick(&[Stall::Everything, Stall::Writes, Stall::Syncs]);
-                Fault::DiskStall {
-                    at,
-                    lasts,
-                    node,
-                    what,
-                }
+                Fault::new(at, lasts, node, FaultKind::DiskStall { what })
             }
             _ => unreachable!("{kind:?} is not a disk fault"),
         }
     }
 
-    fn draw_operator_action(&mut self, kind: FaultKind, node: u32) -> Draw {
+    fn draw_operator_action(&mut self, kind: RandomFault, node: u32) -> Draw {
         let at = Span::default();
         Ok(match kind {
-            FaultKind::Join => Fault::Join {
-                at,
-                node: self.take_spare().ok_or(NO_SPARE)?,
-            },
-            FaultKind::Leave => {
+            RandomFault::Join => Fault::on(at, self.take_spare().ok_or(NO_SPARE)?, FaultKind::Join),
+            RandomFault::Leave => {
                 self.remove_member()?;
-                Fault::Leave { at, node }
+                Fault::on(at, node, FaultKind::Leave)
             }
-            FaultKind::Replace => self.replacement(at, node)?,
-            FaultKind::RollingRestart => {
+            RandomFault::Replace => self.replacement(at, node)?,
+            RandomFault::RollingRestart => {
                 let every = self.draw_ms(100, 1_500);
                 let lasts = self.draw_ms(10, every.ns() / 1_000_000);
-                Fault::RollingRestart { at, lasts, every }
+                Fault::lasting(at, lasts, FaultKind::RollingRestart { every })
             }
-            FaultKind::SetProps => {
+            RandomFault::SetProps => {
                 if let Some(other) = self.draw_peer(node) {
                     self.next_fault = Some((kind, self.draw_props(other)));
                 }
                 self.draw_props(node)
             }
-            FaultKind::Reshare => {
+            RandomFault::Reshare => {
                 let weight = self.draw_number(1, 4) as u16;
                 let zone = self.draw_number(0, 3);
-                Fault::Reshare {
-                    at,
-                    node,
-                    weight,
-                    zone,
-                }
+                Fault::on(at, node, FaultKind::Reshare { weight, zone })
             }
             _ => unreachable!("{kind:?} is not an operator's action"),
         })
     }
 
     /// Generates a network fault, or returns `None` if the chosen nodes have no link between them.
-    fn draw_link_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Option<Fault> {
+    fn draw_link_fault(&mut self, kind: RandomFault, lasts: Span, node: u32) -> Option<Fault> {
         let at = Span::default();
         Some(match kind {
-            FaultKind::Partition => Fault::Partition {
+            RandomFault::Partition => Fault::lasting(
                 at,
                 lasts,
-                side: self.draw_side()?,
-            },
-            FaultKind::Flapping => {
+                FaultKind::Partition {
+                    side: self.draw_side()?,
+                },
+            ),
+            RandomFault::Flapping => {
                 let every = self.draw_ms(20, 1_000);
-                Fault::Flapping {
+                Fault::lasting(
                     at,
                     lasts,
-                    side: self.draw_side()?,
-                    every,
-                }
+                    FaultKind::Flapping {
+                        side: self.draw_side()?,
+                        every,
+                    },
+                )
             }
-            FaultKind::PartialPartition => Fault::PartialPartition {
+            RandomFault::PartialPartition => Fault::lasting(
                 at,
                 lasts,
-                pairs: self.draw_pairs()?,
-            },
-            FaultKind::SlowNode => Fault::SlowNode {
+                FaultKind::PartialPartition {
+                    pairs: self.draw_pairs()?,
+                },
+            ),
+            RandomFault::SlowNode => Fault::new(
                 at,
                 lasts,
                 node,
-                factor: self.draw_number(2, 200),
-            },
-            FaultKind::OneWay => Fault::OneWay {
+                FaultKind::SlowNode {
+                    factor: self.draw_number(2, 200),
+                },
+            ),
+            RandomFault::OneWay => Fault::lasting(
                 at,
                 lasts,
-                from: vec![node],
-                to: vec![self.draw_peer(node)?],
-            },
-            FaultKind::DropAcks => Fault::DropAcks {
+                FaultKind::OneWay {
+                    from: vec![node],
+                    to: vec![self.draw_peer(node)?],
+                },
+            ),
+            RandomFault::DropAcks => Fault::lasting(
                 at,
                 lasts,
-                from: vec![node],
-                to: vec![self.draw_peer(node)?],
-            },
-            FaultKind::LateLink => {
+                FaultKind::DropAcks {
+                    from: vec![node],
+                    to: vec![self.draw_peer(node)?],
+                },
+            ),
+            RandomFault::LateLink => {
                 let from = vec![node];
                 let to = vec![self.draw_peer(node)?];
                 let percent = self.draw_number(5, 100);
                 let by = self.draw_ms(50, 5_000);
-                Fault::LateLink {
+                Fault::lasting(
                     at,
                     lasts,
-                    from,
-                    to,
-                    percent,
-                    by,
-                }
+                    FaultKind::LateLink {
+                        from,
+                        to,
+                        percent,
+                        by,
+                    },
+                )
             }
             _ => unreachable!("{kind:?} is not a link fault"),
         })
@@ -454,15 +474,17 @@ impl Nemesis {
     /// node.
     fn draw_props(&mut self, node: u32) -> Fault {
         let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
-        Fault::SetProps {
-            at: Span::default(),
+        Fault::on(
+            Span::default(),
             node,
-            bucket: 0,
-            n_val: None,
-            node_confirms,
-            allow_mult: None,
-            last_write_wins: None,
-        }
+            FaultKind::SetProps {
+                bucket: 0,
+                n_val: None,
+                node_confirms,
+                allow_mult: None,
+                last_write_wins: None,
+            },
+        )
     }
 
     /// Takes a spare node, which counts as a member from then on.
@@ -491,21 +513,21 @@ impl Nemesis {
             Some(with) => {
                 // `take_spare` has counted the spare as a new member, but it only takes the place of `node`.
                 self.members -= 1;
-                Ok(Fault::Replace { at, node, with })
+                Ok(Fault::on(at, node, FaultKind::Replace { with }))
             }
             None => {
                 self.remove_member()?;
-                Ok(Fault::Remove { at, node })
+                Ok(Fault::on(at, node, FaultKind::Remove))
             }
         }
     }
 
-    fn draw_kind(&mut self) -> FaultKind {
+    fn draw_kind(&mut self) -> RandomFault {
         let weights = self.spec.weights();
         let drawn = self
             .stream
             .weighted(weights.iter().map(|(.., weight)| u64::from(*weight)));
-        drawn.map_or(FaultKind::Crash, |index| weights[index].0)
+        drawn.map_or(RandomFault::Crash, |index| weights[index].0)
     }
 
     /// Picks one side of a partition. Returns `None` if either side would be empty.

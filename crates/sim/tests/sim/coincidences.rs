@@ -1,6 +1,6 @@
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::{Situation, State};
-use cartwheel_sim::scenario::{Counter, Fault};
+use cartwheel_sim::scenario::Counter;
 
 /// Returns a scenario in which the first node restarts on a stale disk at 3.1 s. No other fault has a time or
 /// a weight.
@@ -30,7 +30,7 @@ fn faults_coincide_with_noticing_a_stale_disk_and_the_run_can_be_saved() {
         report.count(Counter::CoincidingFaults),
         explicit.fault.len() as u64 - 1
     );
-    let times = explicit.fault.iter().map(Fault::at);
+    let times = explicit.fault.iter().map(|fault| fault.at);
     assert!(
         times
             .map(|at| at.ns() / 1_000_000)

@@ -71,7 +71,7 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
         let mut drawn = swarm::scenario(seed);
         let end = drawn.duration.min(Span::from_ms(2_000));
         drawn.duration = end;
-        drawn.fault.retain(|fault| fault.at() < end);
+        drawn.fault.retain(|fault| fault.at < end);
         drawn.visit.retain(|visit| visit.at < end);
         drawn
             .disk

@@ -83,11 +83,7 @@ fn a_few_seeds_of_the_swarm_are_green_and_use_all_mechanisms() {
         let scenario = swarm::scenario(seed);
         // A scenario is invalid if a fault starts after its `duration`.
         let half = Span::from_ns(scenario.duration.ns() / 2);
-        let duration = scenario
-            .fault
-            .iter()
-            .map(|fault| fault.at())
-            .fold(half, Span::max);
+        let duration = scenario.fault.iter().map(|fault| fault.at).fold(half, Span::max);
         ScenarioFile { duration, ..scenario }
     };
     let reports: Vec<Report> = (12..42).map(|seed| short(seed).run(seed)).collect();

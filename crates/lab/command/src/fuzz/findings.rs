@@ -3,8 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use cartwheel_campaign::Plan;
 use cartwheel_sim::cause::Cause;
-use cartwheel_sim::fuzz::{Campaign, Shard};
+use cartwheel_sim::fuzz::Campaign;
 use cartwheel_sim::shrink::Symptom;
 use cartwheel_sim::triage::FailureKind;
 use cartwheel_sim::words::{and, plural};
@@ -91,12 +92,12 @@ pub enum StopReason {
 impl<'a> Findings<'a> {
     pub fn new(
         args: &Args,
+        plan: &Plan,
         source: &Source<'_>,
         campaign: &'a Campaign,
         took: Duration,
         unfinished: Vec<String>,
     ) -> Self {
-        let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds());
         let failures = campaign.failures.iter().map(|report| Failure {
             report,
             cause: cause(report),
@@ -106,7 +107,7 @@ impl<'a> Findings<'a> {
             why: None,
         });
 
-        let stopped_by = if campaign.seeds == seeds_planned {
+        let stopped_by = if plan.count() == Some(campaign.seeds) {
             None
         } else if watch::signal().is_some() {
             Some(StopReason::Signal)
@@ -115,19 +116,14 @@ impl<'a> Findings<'a> {
         } else {
             Some(StopReason::Failure)
         };
-        let seeds_planned = if args.is_endless() {
-            campaign.seeds
-        } else {
-            seeds_planned
-        };
 
         Self {
             campaign,
             subject: source.name(),
-            scenario: source.scenario(args.seeds().start),
+            scenario: source.scenario(plan.seeds.start),
             failures: failures.collect(),
             groups: Vec::new(),
-            seeds_planned,
+            seeds_planned: plan.count().unwrap_or(campaign.seeds),
             stopped_by,
             unfinished,
             took,

@@ -9,7 +9,7 @@ pub struct ProgramArgs {
     /// Program to test, in any language; see docs/use/testing-any-language.md.
     ///
     /// Without a scenario, each seed generates outages, wrong clocks and bursts of the program's visits.
-    #[arg(last = true, conflicts_with_all = ["swarm", "keep_going", "flaw", "digests", "triage", "details", "WhyArgs"])]
+    #[arg(last = true, conflicts_with_all = ["swarm", "flaw", "digests", "triage", "details", "WhyArgs"])]
     pub command: Vec<OsString>,
     /// Probability that a visit is cut off before each request but its first, as if it had crashed.
     ///

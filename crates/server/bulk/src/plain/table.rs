@@ -179,7 +179,11 @@ impl Table {
                  this file, or --quote '\"' if they enclose cells"
             );
         }
+        self.check_cells_have_one_reading()
+    }
 
+    fn check_cells_have_one_reading(&self) -> Result<()> {
+        let csv = &self.csv;
         let is_unquoted_null = |(column, cell)| cell == r"\N" && !csv.has_quoted_cell(column);
         if self.doubts.nulls && !self.is_export && csv.fields().enumerate().any(is_unquoted_null) {
             let format = if self.dialect.quote.is_some() {

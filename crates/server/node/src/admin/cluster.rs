@@ -443,8 +443,8 @@ pub(crate) fn fingerprint(plan: &Plan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::addresses::Addresses;
     use cartwheel_core::ring::Ring;
+    use cartwheel_driver::peers::addresses::Addresses;
 
     fn cluster() -> Cluster {
         let members: Vec<NodeId> = ["n1", "n2", "n3", "n4"].map(NodeId::from_name).into();

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::health::HealthReport;
-use crate::peers::inquiry::{Content, InquiryError};
+use cartwheel_driver::peers::inquiry::{Content, InquiryError};
 
 /// The health that a member reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::admin::error::AdminError;
-use crate::peers::inquiry::{Directory, InquiryError};
-use crate::util::printable::{printable, printable_key};
+use cartwheel_driver::peers::inquiry::{Directory, InquiryError};
+use cartwheel_runtime::printable::{printable, printable_key};
 
 const PREVIEW_CHARS_MAX: usize = 60;
 /// The end of the year 9999, after which RFC 3339 has no dates, as a time since the Unix epoch.

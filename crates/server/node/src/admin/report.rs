@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use crate::admin::cluster::MemberState;
 use crate::admin::disk::DiskReport;
 use crate::health::HealthReport;
-use crate::peers::outgoing::Peer;
-use crate::telemetry::clock_offset::ClockReport;
 use crate::telemetry::counters::Counters;
 use crate::telemetry::machine::MemoryReport;
 use crate::telemetry::rejections::RejectionReport;
 use crate::telemetry::slow_requests::SlowReport;
-use crate::tls::CertificateReport;
+use cartwheel_driver::peers::clock_offset::ClockReport;
+use cartwheel_driver::peers::outgoing::Peer;
+use cartwheel_tls::CertificateReport;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Report {

@@ -9,8 +9,8 @@ use tokio::time::sleep;
 
 use crate::clients::api::ClientApi;
 use crate::security::{Login, Origin, Principal};
-use crate::tasks::Task;
-use crate::tls::{RECHECK_INTERVAL, Verified, Withdrawal};
+use cartwheel_runtime::tasks::Task;
+use cartwheel_tls::{RECHECK_INTERVAL, Verified, Withdrawal};
 
 /// How many checks in a row a login must fail. Its new requests are refused at once, and the delay lets those
 /// in flight finish, and an active client read why it is refused.

@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 use crate::admin::cluster::AdminAnswer;
 use crate::admin::error::{AdminError, AdminErrorKind};
+use crate::admin::report::Report;
 use crate::admin::status_page::shared::SharedOverview;
 use crate::clients::audit::BulkActions;
 use crate::clients::connection::ClientConnection;
@@ -29,14 +30,15 @@ use crate::config::live::Reloader;
 use crate::config::web_origin::WebOrigin;
 use crate::health::Health;
 use crate::metrics::Metrics;
-use crate::peers::common_settings::CommonSettings;
-use crate::runtime;
 use crate::security::{DenialReason, Gate, Origin};
 use crate::server::current_defaults::CurrentDefaults;
-use crate::server::{ClientCall, NodeRequest, OperatorOp};
+use crate::server::{ClientCall, NodeRequest, OperatorOp, Server, admin, types};
 use crate::telemetry::Operation;
 use crate::telemetry::rejections::Rejections;
-use crate::tls::Certificates;
+use cartwheel_driver::State;
+use cartwheel_driver::peers::common_settings::CommonSettings;
+use cartwheel_runtime as runtime;
+use cartwheel_tls::Certificates;
 
 /// How long to wait for the server task. A commit waits for the disk, so on a slow disk the operator can get
 /// a `timeout` error for a commit that later succeeds.
@@ -136,14 +138,35 @@ impl ClientApi {
         is_full.then(|| format!("the disk of {} is full; nothing was written", self.node))
     }
 
-    /// Sends the server task a request other than a get or put, and waits for the response.
-    pub async fn send_request<T>(
+    /// Has the server task answer `question` about the core.
+    pub async fn ask<T: Send + 'static>(
         &self,
-        request: impl FnOnce(oneshot::Sender<T>) -> NodeRequest,
+        question: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<T, AdminError> {
+        self.with_server(|server| question(&server.state)).await
+    }
+
+    pub async fn node_report(&self) -> Result<Report, AdminError> {
+        self.with_server(|server| server.observer.report(&server.state))
+            .await
+    }
+
+    pub async fn with_server<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Server) -> T + Send + 'static,
+    ) -> Result<T, AdminError> {
+        self.send_request(|server, answer| drop(answer.send(work(server))))
+            .await
+    }
+
+    /// Has the server task call `request`, and waits for the response, which may come later.
+    async fn send_request<T: Send + 'static>(
+        &self,
+        request: impl FnOnce(&mut Server, oneshot::Sender<T>) + Send + 'static,
     ) -> Result<T, AdminError> {
         let (answer, response) = oneshot::channel();
         self.node_requests
-            .send(request(answer))
+            .send(NodeRequest::Run(Box::new(|server| request(server, answer))))
             .await
             .map_err(|_| AdminError::stopping())?;
 
@@ -174,7 +197,7 @@ impl ClientApi {
             let _permit = permit;
             work(&inspector)
         };
-        Ok(crate::runtime::blocking(work).await)
+        Ok(cartwheel_runtime::blocking(work).await)
     }
 
     /// Applies an operator's change, and returns once it is durable.
@@ -186,7 +209,7 @@ impl ClientApi {
         };
 
         let answer = self
-            .send_request(|answer| NodeRequest::Admin(op, answer))
+            .send_request(|server, answer| admin::submit(server, op, answer))
             .await??;
         // The change itself is durable, so it has succeeded even if the marker's disk hangs.
         _ = timeout(RESPONSE_TIMEOUT, self.gate.shared.marker.wait_until_saved()).await;
@@ -199,8 +222,8 @@ impl ClientApi {
 
     /// Returns the effective properties, or `None` if the bucket type does not exist.
     pub async fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
-        self.send_request(|answer| NodeRequest::Props(owner.clone(), answer))
-            .await?
+        let owner = owner.clone();
+        self.ask(move |state| types::props_of(state, &owner)).await?
     }
 }
 
@@ -280,7 +303,7 @@ mod tests {
 
     use super::*;
     use crate::security::in_process::{Node, connection};
-    use crate::util::connection_limiter::ConnectionLimiter;
+    use cartwheel_runtime::connection_limiter::ConnectionLimiter;
 
     /// Returns the result of `future`, or `None` if it is pending.
     async fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {

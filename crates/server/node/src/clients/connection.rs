@@ -11,10 +11,10 @@ use crate::clients::admission::ResponseMemory;
 use crate::clients::api::ClientApi;
 use crate::clients::write_timeout::WriteTimeout;
 use crate::security::Origin;
-use crate::tls::{ByteStream, Stream, Transport, describe_io_error};
-use crate::util::connection_limiter::{ConnectionPermit, EVICTED};
-use crate::util::socket::SocketView;
-use crate::util::stop::StopSignal;
+use cartwheel_runtime::connection_limiter::{ConnectionPermit, EVICTED};
+use cartwheel_runtime::socket::SocketView;
+use cartwheel_runtime::stop::StopSignal;
+use cartwheel_tls::{ByteStream, Stream, Transport, describe_io_error};
 
 pub(crate) struct ClientConnection {
     pub api: Arc<ClientApi>,

@@ -10,8 +10,8 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
 use super::pace::Pace;
-use crate::util::connection_limiter::ConnectionPermit;
-use crate::util::stop::StopSignal;
+use cartwheel_runtime::connection_limiter::ConnectionPermit;
+use cartwheel_runtime::stop::StopSignal;
 
 /// A client that sends nothing for this long has probably read the response.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::util::connection_limiter::ConnectionLimiter;
+    use cartwheel_runtime::connection_limiter::ConnectionLimiter;
 
     const TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -69,7 +69,7 @@ mod tests {
         let (_stop, mut stop) = StopSignal::channel();
         for (pause, expected) in [(SILENCE_MAX / 2, TIME_MAX), (TIME_MAX, SILENCE_MAX)] {
             let (mut client, mut node) = tokio::io::duplex(100);
-            let sender = crate::tasks::spawn_for_test(async move {
+            let sender = cartwheel_runtime::tasks::spawn_for_test(async move {
                 while client.write_all(b"milk").await.is_ok() {
                     tokio::time::sleep(pause).await;
                 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-use crate::tls::Stream;
+use cartwheel_tls::Stream;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the client has not read its response for {} ms", .0.as_millis())]
@@ -117,7 +117,7 @@ mod tests {
     async fn a_slow_client_may_continue_and_one_that_reads_nothing_times_out() {
         let (mut client, node) = tokio::io::duplex(10_000);
         let mut node = WriteTimeoutStream::new(Box::new(node), TIMEOUT);
-        let reader = crate::tasks::spawn_for_test(async move {
+        let reader = cartwheel_runtime::tasks::spawn_for_test(async move {
             let mut read = 0;
             while read < 100_000 {
                 tokio::time::sleep(TIMEOUT / 2).await;

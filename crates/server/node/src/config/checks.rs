@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 use cartwheel_core::Quorum;
 use cartwheel_wire::limits::NAME_BYTES_MAX;
 
-use crate::config::endpoint::Endpoint;
 use crate::config::web_origin::WebOrigin;
+use cartwheel_driver::peers::endpoint::Endpoint;
 
 use super::{ConfigError, ConfigFile, Member, QuorumSetting};
 

@@ -7,10 +7,10 @@ use cartwheel_core::ring::RingError;
 use cartwheel_wire::limits::NAME_BYTES_MAX;
 
 use super::checks::{FLIGHT_BYTES_MAX, FLIGHT_BYTES_MIN, REAP_LIMIT_MS};
-use super::endpoint::Endpoint;
 use super::environment::PREFIX;
 use super::first_ring::FirstHomesError;
 use super::web_origin::InvalidOrigin;
+use cartwheel_driver::peers::endpoint::Endpoint;
 
 /// An invalid configuration. Each message is one line that gives the key, the problem and the allowed values.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

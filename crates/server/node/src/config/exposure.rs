@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::ConfigFile;
-use super::endpoint::Endpoint;
+use cartwheel_driver::peers::endpoint::Endpoint;
 
 impl ConfigFile {
     /// Returns the key and address of the first client port that is not on loopback.

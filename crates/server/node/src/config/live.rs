@@ -14,9 +14,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::founders::Founders;
-use super::reload::READ_TIMEOUT;
 use super::{ConfigFile, LogLevel, Settings};
-use crate::runtime::blocking;
+use cartwheel_runtime::blocking;
+use cartwheel_runtime::reload::READ_TIMEOUT;
 
 /// The keys behind [`LiveSettings`].
 const LIVE_KEYS: [&str; 8] = [

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::verdict::{DiskFacts, Space, WriteError};
-use crate::runtime;
+use cartwheel_runtime as runtime;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const FILE: &str = "probe.tmp";

@@ -1,11 +1,12 @@
 //! The logic and thresholds of all health checks. This module has no side effects.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
+
+use cartwheel_runtime::reload::FileFacts;
 
 use super::Check;
 use super::links::Blocked;
-use crate::telemetry::clock_offset::ClockReport;
+use cartwheel_driver::peers::clock_offset::ClockReport;
 
 /// A disk is considered hung if it has not completed a write for this long.
 const DISK_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -76,14 +77,6 @@ pub(crate) struct PeerFacts {
     pub clock: Option<ClockReport>,
     /// How its settings differ from this node's, or `None` if they were not compared.
     pub differences: Option<Vec<String>>,
-}
-
-/// The problems of the certificates and the users file. Sets, because peers and clients often share files.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct FileFacts {
-    pub invalid: BTreeSet<String>,
-    pub expiring: BTreeSet<String>,
-    pub not_reloaded: BTreeSet<String>,
 }
 
 /// The results of the disk probe.

@@ -47,8 +47,11 @@ use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::report::PartitionReport;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::config::FlightValues;
-use crate::runtime;
-use crate::server::{NodeRequest, OperatorOp, flight};
+use crate::server::report::cluster_report;
+use crate::server::types::own_props;
+use crate::server::types::type_reports;
+use crate::server::{OperatorOp, flight};
+use cartwheel_runtime as runtime;
 
 const BODY_BYTES_MAX: usize = 64 << 10;
 
@@ -114,7 +117,7 @@ impl ClientApi {
         let bodies = &self.bodies;
         match (head.method.as_str(), path) {
             ("GET", "status") => json(&self.full_report().await?),
-            ("GET", "cluster") => json(&self.send_request(NodeRequest::Cluster).await?),
+            ("GET", "cluster") => json(&self.ask(cluster_report).await?),
             ("GET", "cluster/health") => json(&self.health_of_all().await?),
             ("GET", "cluster/plan") => json(&self.change_plan(AdminOp::Plan).await?),
             ("POST", "cluster/stage") => {
@@ -149,11 +152,11 @@ impl ClientApi {
                 Err(why) => Err(AdminError::invalid(why)),
             },
 
-            ("GET", "types") => json(&self.send_request(NodeRequest::Types).await??),
+            ("GET", "types") => json(&self.ask(type_reports).await??),
             ("POST", "types/create") => self.create_type(parse(bodies, head, body).await?).await,
             ("POST", "types/activate") => self.activate_type(parse(bodies, head, body).await?).await,
             ("POST", "types/update") => self.update_type(parse(bodies, head, body).await?).await,
-            ("GET", "props") => json(&self.send_request(NodeRequest::OwnProps).await?),
+            ("GET", "props") => json(&self.ask(own_props).await?),
 
             ("GET", "security") => json(&self.security_report().await?),
             ("POST", "security") => json(&self.change_security(&parse(bodies, head, body).await?).await?),
@@ -167,7 +170,7 @@ impl ClientApi {
         let mut partitions = match request.partitions {
             Some(partitions) => partitions,
             None => self
-                .send_request(NodeRequest::Cluster)
+                .ask(cluster_report)
                 .await?
                 .lost_partitions
                 .unwrap_or_default(),

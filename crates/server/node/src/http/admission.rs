@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 use crate::admin::cluster::{ChangeKind, ChangeReport};
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::ClientApi;
-use crate::tls::Admission;
+use cartwheel_tls::Admission;
 
 /// How long an admitted node may take to call again and announce itself.
 const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(20);

@@ -14,13 +14,12 @@ use crate::admin::backups::{ErasedRequest, Header, PageRequest, RecordRequest};
 use crate::admin::data::UserBytes;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::ClientApi;
-use crate::server::NodeRequest;
 
 impl ClientApi {
     /// Fails if the node may lack writes that it has acknowledged. What it fetches for a ring change does not
     /// matter to a backup of all members, because the former homes still have that.
     async fn check_has_lost_nothing(&self) -> Result<(), AdminError> {
-        let report = self.send_request(NodeRequest::Status).await?;
+        let report = self.node_report().await?;
         let lack_of_data = if report.recovering > 0 {
             report.lack_of_data()
         } else {

@@ -33,7 +33,8 @@ use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
 use crate::clients::memory::COPIES;
 use crate::security::{Access, Action, Principal, Reauthorization, Scope};
-use crate::server::{ClientCall, NodeRequest};
+use crate::server::ClientCall;
+use crate::server::health::has_lost_data;
 
 /// Large enough for the longest names, even if JSON escapes every byte.
 const PAGE_REQUEST_BYTES_MAX: usize = 512 << 10;
@@ -198,7 +199,7 @@ impl ClientConnection {
         let reauthorization =
             || Reauthorization::new(&self.api.gate, &self.origin, principal, access.clone());
 
-        let data_lost = self.api.send_request(NodeRequest::HasLostData).await?;
+        let data_lost = self.api.ask(has_lost_data).await?;
         let Some(bucket) = bucket_of(&request).filter(|_| action != Action::ListKeys) else {
             let names = self.list_names(&request, pr, KEYS_PER_REQUEST_MAX, reauthorization());
             return Ok(names.await?.respond(data_lost)?);

@@ -11,14 +11,16 @@ use super::Response;
 use super::admin::json;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::ClientApi;
-use crate::server::{NodeRequest, flight};
+use crate::server::flight;
 
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(25);
 
 impl ClientApi {
     /// Deletes everything that the flight recorder has recorded so far, in any boot.
     pub(super) async fn discard_recordings(&self) -> Result<Response, AdminError> {
-        let discarding = self.send_request(NodeRequest::DiscardRecordings).await?;
+        let discarding = self
+            .with_server(|server| server.observer.flight.discard())
+            .await?;
         let dir = self.data.join(flight::DIRECTORY);
         let discard = move |_: &_| match discarding.map(|result| result.recv_timeout(DISCARD_TIMEOUT)) {
             Some(Ok(result)) => result,

@@ -14,7 +14,7 @@ use tokio::time::Sleep;
 
 use super::read_buffer::ReadBuffer;
 use crate::clients::write_timeout::WriteTimeoutStream;
-use crate::util::connection_limiter::{ConnectionPermit, ConnectionState};
+use cartwheel_runtime::connection_limiter::{ConnectionPermit, ConnectionState};
 
 /// How long the node has to respond to a half-closed client before treating it as disconnected.
 pub(crate) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);

@@ -30,7 +30,7 @@ use crate::clients::api::ClientApi;
 use crate::health::HealthReport;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::security::{Access, Action, Origin, Scope};
-use crate::server::NodeRequest;
+use crate::server::report::cluster_report;
 
 pub(super) const READY: &str = "ready\n";
 
@@ -108,7 +108,7 @@ impl ClientApi {
     }
 
     async fn ready(&self) -> Result<Response, AdminError> {
-        let report = self.send_request(NodeRequest::Status).await?;
+        let report = self.node_report().await?;
         if report.serves {
             return Ok(match self.health.why_draining() {
                 Some(why) => not_serving(why),
@@ -151,8 +151,8 @@ impl ClientApi {
     }
 
     async fn riak_stats(&self) -> Result<Response, AdminError> {
-        let report = self.send_request(NodeRequest::Status).await?;
-        let cluster = self.send_request(NodeRequest::Cluster).await?;
+        let report = self.node_report().await?;
+        let cluster = self.ask(cluster_report).await?;
         let stats = metrics::stats(&self.metrics, &report, &cluster);
         Ok(render(StatusCode::OK, JSON, stats.to_string()))
     }

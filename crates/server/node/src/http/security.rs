@@ -9,16 +9,15 @@ use tokio::time::Instant;
 use crate::admin::cluster::Applied;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::ClientApi;
-use crate::runtime;
 use crate::security::{SecurityChange, SecurityReport, as_withdrawal};
-use crate::server::NodeRequest;
+use cartwheel_runtime as runtime;
 
 /// How long a command starts again if other changes come first.
 const RETRY_TIME: Duration = Duration::from_secs(15);
 
 impl ClientApi {
     pub(super) async fn security_report(&self) -> Result<SecurityReport, AdminError> {
-        let cluster = self.send_request(NodeRequest::State).await?;
+        let cluster = self.ask(|state| state.node.status().cluster().clone()).await?;
         let file = self.gate.file.as_ref().map(|file| file.present());
         Ok(SecurityReport::of(
             &cluster.metadata,
@@ -39,7 +38,7 @@ impl ClientApi {
         // Set once an attempt may have taken effect. No later error may then say that nothing was changed.
         let mut doubt = None;
         loop {
-            let cluster = self.send_request(NodeRequest::State).await?;
+            let cluster = self.ask(|state| state.node.status().cluster().clone()).await?;
             let mut safeguards = self.gate.safeguards();
             safeguards.certificates = self.certificates.of_nodes(&self.node);
             let derived = safeguards.changes(&cluster, change);

@@ -8,7 +8,7 @@ pub use super::header_names::spell as spell_header_names;
 use super::{health, pages, web_pages};
 use crate::health::HealthReport;
 use crate::metrics::stats_without_requests;
-use crate::tls::Proof;
+use cartwheel_tls::Proof;
 
 /// Returns the response of a healthy node with default settings, or `None` if Riak's API answers the request.
 /// The status is 501 for the endpoints that only a real node has.

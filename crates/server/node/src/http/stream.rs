@@ -22,8 +22,8 @@ use super::{Response, pages};
 use crate::clients::connection::ClientConnection;
 use crate::clients::memory::Reservation;
 use crate::security::Denial;
-use crate::tasks::Task;
-use crate::util::connection_limiter::{ConnectionPermit, ConnectionState};
+use cartwheel_runtime::connection_limiter::{ConnectionPermit, ConnectionState};
+use cartwheel_runtime::tasks::Task;
 
 const CHUNKS_MAX: usize = 2;
 
@@ -241,7 +241,7 @@ mod tests {
 
     use super::*;
     use crate::security::DenialReason;
-    use crate::util::connection_limiter::ConnectionLimiter;
+    use cartwheel_runtime::connection_limiter::ConnectionLimiter;
 
     async fn streamed_body(chunks: ChunkReceiver) -> StreamedBody {
         let permit = Arc::new(ConnectionLimiter::new(1, 1).acquire().await);

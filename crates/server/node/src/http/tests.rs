@@ -12,7 +12,7 @@ use super::*;
 use crate::clients::pace::STEP_BYTES;
 use crate::security::in_process::{Node, connection};
 use crate::telemetry::Operation;
-use crate::util::connection_limiter::ConnectionLimiter;
+use cartwheel_runtime::connection_limiter::ConnectionLimiter;
 
 #[tokio::test]
 async fn a_client_gets_the_response_even_if_it_first_sends_all_of_a_refused_body() {
@@ -38,7 +38,7 @@ async fn a_body_may_take_long_but_not_trickle() {
         let node = Node::new();
         let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
         let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
-        crate::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
+        cartwheel_runtime::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
         let head = "PUT /buckets/b/props HTTP/1.1\r\nhost: n1\r\nconnection: close\r\ncontent-type: \
              application/json";
         let head = format!("{head}\r\ncontent-length: {}\r\n\r\n", 30 * bytes);
@@ -63,7 +63,7 @@ async fn the_next_request_succeeds_after_a_refused_one_with_a_body() {
     for (bytes, closes) in [(5, false), (50_000, false), (500_000, true)] {
         let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
         let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
-        crate::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
+        cartwheel_runtime::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
         let head =
             format!("POST /cartwheel/cluster/stage HTTP/1.1\r\nhost: n1\r\ncontent-length: {bytes}\r\n\r\n");
         stream
@@ -98,7 +98,7 @@ async fn the_connection_stays_open_after_a_body_that_the_client_announced() {
     let node = Node::new();
     let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
     let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
-    crate::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
+    cartwheel_runtime::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
     let request = "POST /cartwheel/cluster/stage HTTP/1.1\r\nhost: n1\r\nexpect: 100-continue\r\n\
                    content-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n\
                    GET /ping HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n";
@@ -120,7 +120,7 @@ async fn a_client_that_reads_slowly_does_not_keep_an_evicted_connection() {
     let limiter = ConnectionLimiter::new(1, 1);
     let (_stop, client) = connection(&node.api, limiter.acquire().await);
     let (mut stream, node_stream) = tokio::io::duplex(100);
-    crate::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
+    cartwheel_runtime::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
     stream
         .write_all(b"GET /buckets/b/keys/k HTTP/1.1\r\nhost: n1\r\n\r\n")
         .await
@@ -129,7 +129,7 @@ async fn a_client_that_reads_slowly_does_not_keep_an_evicted_connection() {
     call.answer
         .send(Err(ClientError::Timeout { needed: 2, got: 1 }.into()))
         .expect("the node waits");
-    let reader = crate::tasks::spawn_for_test(async move {
+    let reader = cartwheel_runtime::tasks::spawn_for_test(async move {
         while stream.read_u8().await.is_ok() {
             tokio::time::sleep(node.api.bodies.timeout / 2).await;
         }
@@ -146,7 +146,7 @@ async fn header_names_are_capitalized_as_in_riak() {
     let mut node = Node::new();
     let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
     let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
-    crate::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
+    cartwheel_runtime::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
     let request = b"GET /buckets/b/keys/k HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n";
     stream.write_all(request).await.expect("the write succeeds");
     let call = node.client_calls.recv().await.expect("a request");
@@ -221,7 +221,7 @@ async fn a_request_whose_client_disconnects_is_counted_as_failed() {
     let mut node = Node::new();
     let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
     let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
-    let server = crate::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
+    let server = cartwheel_runtime::tasks::spawn_for_test(serve_connection(Box::new(node_stream), client));
     stream
         .write_all(b"GET /buckets/b/keys/k HTTP/1.1\r\nhost: n1\r\n\r\n")
         .await

@@ -15,7 +15,7 @@ use http::request::Parts;
 
 use crate::config::web_origin::WebOrigin;
 use crate::security::{Denial, DenialReason};
-use crate::tls::Proof;
+use cartwheel_tls::Proof;
 
 /// Accepts a request if it is read-only, does not come from a web page, or comes from a page of this node or
 /// an allowed origin.

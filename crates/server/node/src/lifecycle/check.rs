@@ -11,10 +11,10 @@ use super::exposure;
 use super::start::open_security;
 use super::start_error::StartError;
 use crate::config::{ConfigFile, Settings};
-use crate::error::FileError;
-use crate::health::verdict::FileFacts;
 use crate::security::{check_logins, saved_setting};
-use crate::tls::Certificates;
+use cartwheel_runtime::FileError;
+use cartwheel_runtime::reload::FileFacts;
+use cartwheel_tls::Certificates;
 
 /// The directory that systemd creates for the node's user, just before a start.
 const STATE_DIRECTORY: &str = "/var/lib/cartwheel";

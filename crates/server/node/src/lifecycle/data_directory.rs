@@ -13,8 +13,8 @@ use super::start_error::StartError;
 use crate::admin::cluster::Names;
 use crate::config::Settings;
 use crate::config::founders::Founders;
-use crate::planted_bugs::PlantedBug;
-use crate::runtime;
+use cartwheel_driver::PlantedBug;
+use cartwheel_runtime as runtime;
 
 pub(super) fn identity(settings: &Settings) -> Identity {
     Identity {

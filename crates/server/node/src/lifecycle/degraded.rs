@@ -32,11 +32,11 @@ use crate::health::Health;
 use crate::health::verdict::Facts;
 use crate::lifecycle::monitor::watch_without_store;
 use crate::metrics::{self, OPEN_METRICS};
-use crate::runtime;
 use crate::security::Audience;
-use crate::tasks::Connections;
 use crate::telemetry::rejections::Rejections;
-use crate::util::connection_limiter::ConnectionLimiter;
+use cartwheel_runtime as runtime;
+use cartwheel_runtime::connection_limiter::ConnectionLimiter;
+use cartwheel_runtime::tasks::Connections;
 
 const CONNECTIONS_MAX: u32 = 64;
 const LISTEN_PAUSE: Duration = Duration::from_millis(100);
@@ -176,7 +176,7 @@ async fn answer_once(mut stream: TcpStream, from: IpAddr, pages: Pages) {
     });
     let mut server = http1::Builder::new();
     server
-        .timer(runtime::Timer)
+        .timer(crate::http::timer::Timer)
         .header_read_timeout(REQUEST_TIMEOUT)
         .keep_alive(false);
 

@@ -8,8 +8,9 @@ use tokio::time::{sleep, timeout};
 use crate::clients::api::ClientApi;
 use crate::health::Health;
 use crate::health::disk_probe::DiskProbe;
-use crate::health::verdict::{Facts, FileFacts};
-use crate::server::NodeRequest;
+use crate::health::verdict::Facts;
+use crate::server::common_settings::with_security;
+use cartwheel_runtime::reload::FileFacts;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while the node is not serving. Short, so that the health closely tracks `/ready` after
@@ -23,9 +24,9 @@ pub(crate) async fn watch_node(api: Arc<ClientApi>, probe: Arc<DiskProbe>) -> ! 
     loop {
         api.rejections.count_unanswered_challenges();
 
-        let request =
-            |answer| NodeRequest::Health(api.settings.with_security(&api.gate, &api.certificates), answer);
-        let node = match timeout(SERVER_TIMEOUT, api.send_request(request)).await {
+        let settings = with_security(&api.settings, &api.gate, &api.certificates);
+        let facts = api.with_server(move |server| server.observer.health_facts(&server.state, &settings));
+        let node = match timeout(SERVER_TIMEOUT, facts).await {
             Ok(Ok(node)) => Some(node),
             // The owner of the server task knows why it has ended, and takes over.
             Ok(Err(_stopped)) => std::future::pending().await,

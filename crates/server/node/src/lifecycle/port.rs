@@ -10,12 +10,13 @@ use crate::clients::admission::ResponseMemory;
 use crate::clients::api::ClientApi;
 use crate::clients::connection::ClientConnection;
 use crate::security::Origin;
-use crate::tasks::Connections;
-use crate::tls::{Proof, Transport};
-use crate::util::connection_limiter::{ConnectionLimiter, ConnectionPermit, accept};
-use crate::util::socket::ClientSocket;
-use crate::util::stop::StopSignal;
-use crate::{http, pb, runtime};
+use crate::{http, pb};
+use cartwheel_runtime as runtime;
+use cartwheel_runtime::connection_limiter::{ConnectionLimiter, ConnectionPermit, accept};
+use cartwheel_runtime::socket::ClientSocket;
+use cartwheel_runtime::stop::StopSignal;
+use cartwheel_runtime::tasks::Connections;
+use cartwheel_tls::{Proof, Transport};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Protocol {
@@ -188,7 +189,7 @@ mod tests {
             waiting_max: 2,
         };
         let (_stop, stop) = StopSignal::channel();
-        crate::tasks::spawn_for_test(port.serve(Arc::clone(&node.api), stop));
+        cartwheel_runtime::tasks::spawn_for_test(port.serve(Arc::clone(&node.api), stop));
         let send = async |path: &str| {
             let mut stream = TcpStream::connect(address).await.expect("connected");
             let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n");

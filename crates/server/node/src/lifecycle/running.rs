@@ -12,11 +12,11 @@ use super::degraded::serve_if_slow;
 use crate::clients::api::ClientApi;
 use crate::config::Settings;
 use crate::health::{Health, Phase};
-use crate::runtime;
-use crate::server::error::RunError;
-use crate::server::stopped::Stopped;
-use crate::tasks::{Crash, Supervisor, Task};
-use crate::util::stop::give_up_after;
+use crate::server::Stopped;
+use cartwheel_driver::RunError;
+use cartwheel_runtime as runtime;
+use cartwheel_runtime::stop::give_up_after;
+use cartwheel_runtime::tasks::{Crash, Supervisor, Task};
 
 /// How long a stopping node waits for in-flight requests to finish and client connections to close.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(6);

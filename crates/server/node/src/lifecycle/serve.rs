@@ -15,10 +15,10 @@ use super::start::start;
 use super::start_error::StartError;
 use crate::config::Settings;
 use crate::health::Phase;
-use crate::runtime;
-use crate::server::error::RunError;
-use crate::tasks::catch_crash;
-use crate::util::stop::{StopSignal, give_up_after};
+use cartwheel_driver::RunError;
+use cartwheel_runtime as runtime;
+use cartwheel_runtime::stop::{StopSignal, give_up_after};
+use cartwheel_runtime::tasks::catch_crash;
 
 /// The backoff before the first restart. It doubles with each failure, up to `RETRY_MAX`.
 const RETRY_MIN: Duration = Duration::from_millis(500);

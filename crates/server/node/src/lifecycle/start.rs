@@ -1,6 +1,5 @@
 //! Starting a node: binding its ports, opening its store, and connecting its tasks.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,9 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cartwheel_core::membership::{BootId, MemberStatus, base_name};
-use cartwheel_core::{BackgroundLimits, Boot, Node, Outbox};
+use cartwheel_core::{BackgroundLimits, Boot, Input, Node, Outbox};
+use cartwheel_driver::{ClientCall, Inputs, MESSAGES_MAX, PauseDetector, State, TASK};
 use cartwheel_store::StoreHandle;
-use foldhash::HashMap;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 
@@ -18,7 +17,6 @@ use super::degraded::{StartStep, serve_while_starting};
 use super::file_budget::FileBudget;
 use super::running::RunningNode;
 use super::start_error::StartError;
-use crate::admin::report::NodeInfo;
 use crate::admin::status_page::shared::SharedOverview;
 use crate::clients::api::{BodyLimits, ClientApi, DISK_THREADS_MAX};
 use crate::clients::audit::BulkActions;
@@ -26,31 +24,22 @@ use crate::config::Settings;
 use crate::error::REJOIN_ADVICE;
 use crate::health::Phase;
 use crate::health::disk_probe::DiskProbe;
-use crate::health::links::LinkWatch;
 use crate::lifecycle::port::{ClientPort, Protocol};
 use crate::lifecycle::{data_directory, exposure, monitor};
 use crate::metrics::Metrics;
-use crate::peers::Peers;
-use crate::peers::common_settings::CommonSettings;
-use crate::peers::handshake::Credentials;
-use crate::peers::listener::{self, Inbox};
-use crate::peers::saved_cluster::SavedCluster;
-use crate::runtime;
-use crate::security::{Audience, Gate, Ports, SharedPolicy};
+use crate::security::{Audience, Gate, Ports, SharedPolicy, without_users};
 use crate::server::current_defaults::CurrentDefaults;
-use crate::server::events::EventLog;
-use crate::server::flight::Flight;
-use crate::server::hint_log::HintLog;
-use crate::server::hot_keys::HotKeys;
-use crate::server::large_reads::LargeReads;
-use crate::server::{self, ClientCall, Inputs, MESSAGES_MAX, NodeRequest, PauseDetector, Server};
+use crate::server::{NodeRequest, Observers, Server, common_settings};
 use crate::surveys::SURVEYS_MAX;
-use crate::tasks::{Supervisor, Task};
-use crate::telemetry::counters::CounterHistory;
-use crate::telemetry::slow_requests::SlowRequests;
-use crate::tls::{Certificates, Transport, Withdrawals};
-use crate::util::connection_limiter::ConnectionLimiter;
-use crate::util::stop::StopSignal;
+use cartwheel_driver::peers::handshake::Credentials;
+use cartwheel_driver::peers::listener::{self, Inbox};
+use cartwheel_driver::peers::saved_cluster::SavedCluster;
+use cartwheel_driver::peers::{PeerSettings, Peers};
+use cartwheel_runtime as runtime;
+use cartwheel_runtime::connection_limiter::ConnectionLimiter;
+use cartwheel_runtime::stop::StopSignal;
+use cartwheel_runtime::tasks::{Supervisor, Task};
+use cartwheel_tls::{Certificates, Transport, Withdrawals};
 
 const NODE_REQUESTS_MAX: usize = 16;
 
@@ -130,7 +119,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         peer: peer_address,
         settings,
         api: Arc::clone(&api),
-        server: Task::spawn(server::TASK, server.run(inputs)),
+        server: Task::spawn(TASK, server.run(inputs)),
         server_stop,
         clients: Task::spawn("client-ports", serve(ports, api, clients_signal)),
         clients_stop,
@@ -142,7 +131,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
 /// The state of a node's tasks, connected by their channels.
 struct Parts {
     server: Server,
-    inputs: Inputs,
+    inputs: Inputs<Observers>,
     server_stop: watch::Sender<bool>,
     api: Arc<ClientApi>,
     inbox: Inbox,
@@ -168,8 +157,8 @@ impl Parts {
         let credentials = Arc::new(credentials(settings, &boot, tls));
         let (client_calls, calls) = ClientCall::channel(settings.core.requests_max);
         let (peer_inputs, messages) = mpsc::channel(MESSAGES_MAX);
-        let peers = Peers::of(
-            settings,
+        let peers = Peers::new(
+            peer_settings(settings),
             Arc::clone(&credentials),
             peer_inputs.clone(),
             supervisor,
@@ -179,10 +168,14 @@ impl Parts {
 
         let api = client_api(settings, &boot, &store, gate, tls, client_calls, node_requests);
         let api = Arc::new(api);
+        let rejections = Arc::clone(&settings.rejections);
         let inbox = Inbox {
             credentials,
             roster: peers.roster.clone(),
-            rejections: Arc::clone(&settings.rejections),
+            count_refusal: Arc::new(move |ip, reason| {
+                rejections.count_connection("peer");
+                rejections.peers.count_kind(&(ip, reason))
+            }),
             peer_inputs,
             responder: api.responder(),
         };
@@ -196,7 +189,7 @@ impl Parts {
 
         let security = api.gate.shared.clone();
         let defaults = api.defaults.clone();
-        let server = server(settings, boot, store, peers, security, defaults, pauses);
+        let server = server(settings, &boot, store, peers, security, defaults, pauses);
         Ok(Self {
             server,
             inputs,
@@ -236,7 +229,7 @@ fn client_api(
         node: file.node.clone(),
         metrics: Metrics::new(settings.commit),
         health: settings.health.clone(),
-        settings: CommonSettings::of(settings),
+        settings: common_settings::of(settings),
         surveys: Semaphore::new(SURVEYS_MAX),
         overview: SharedOverview::default(),
         top: Semaphore::new(1),
@@ -315,7 +308,7 @@ async fn apply_live_settings(api: Arc<ClientApi>, mut limits: BackgroundLimits) 
         if live.background != limits {
             limits = live.background;
             _ = api
-                .send_request(|answer| NodeRequest::SetLimits(limits, answer))
+                .with_server(move |server| server.input(Input::BackgroundLimits(limits)))
                 .await;
         }
 
@@ -356,6 +349,19 @@ pub(super) fn open_security(settings: &Settings) -> Result<(Certificates, Gate),
     ))
 }
 
+fn peer_settings(settings: &Settings) -> PeerSettings {
+    let members = settings.file.members.iter();
+    PeerSettings {
+        members: members
+            .map(|member| (member.name.clone(), member.peer.clone()))
+            .collect(),
+        queue_max: settings.file.peer_queue_max as usize,
+        resolver: settings.resolver.clone(),
+        without_secrets: without_users,
+        planted_bug: settings.planted_bug,
+    }
+}
+
 fn credentials(settings: &Settings, boot: &Boot, tls: &Certificates) -> Credentials {
     Credentials {
         cluster: settings.file.cluster.clone(),
@@ -390,7 +396,7 @@ async fn listen_if_set(
 /// Starts the core, and returns the state of the server task that will drive it.
 fn server(
     settings: &Settings,
-    boot: Boot,
+    boot: &Boot,
     store: StoreHandle,
     peers: Peers,
     security: SharedPolicy,
@@ -412,23 +418,6 @@ fn server(
         );
     }
 
-    let clock = peers.clock;
-    let mut out = Outbox::new();
-    let about = NodeInfo {
-        cluster: settings.file.cluster.clone(),
-        node: settings.file.node.clone(),
-        node_id: format!("{:016x}", settings.core.node.0),
-        store: format!("{:016x}", boot.store.0),
-        boot: boot.number,
-        continuous_since: boot.continuous_since,
-    };
-    let now = clock.now();
-    let node = Node::start(settings.core.clone(), boot.clone(), now, &mut out);
-
-    // Publish users and grants before the node answers its first client.
-    security.set_awaited(true);
-    security.publish(node.status().cluster());
-
     let status = boot
         .cluster
         .as_ref()
@@ -436,41 +425,15 @@ fn server(
     if status == Some(MemberStatus::Removed) {
         tracing::warn!("this node was removed, so it refuses clients; {REJOIN_ADVICE}");
     }
-    let is_disk_new = boot.cluster.is_none();
-    let may_rejoin = is_disk_new || status == Some(MemberStatus::Left);
 
-    let flight = Flight::begin(settings, boot, now, (out.outputs(), node.next_timeout()));
-    Server {
-        node,
-        current_defaults,
-        may_rejoin,
-        hot_keys: HotKeys::default(),
-        is_empty_founder: is_disk_new && settings.core.founders.contains(&settings.core.node),
-        flight,
-        clock,
+    let mut out = Outbox::new();
+    let now = peers.clock.now();
+    let state = State {
+        node: Node::start(settings.core.clone(), boot.clone(), now, &mut out),
         now,
-        out,
         store,
         peers,
-        about,
-        counters: CounterHistory::new(Arc::clone(&settings.storage_failures)),
-        events: EventLog::new(settings.core.node),
-        hint_log: HintLog::default(),
-        slow: SlowRequests::new(settings.file.slow_request_ms),
-        admin_calls: BTreeMap::new(),
-        listings: BTreeMap::new(),
-        calls: HashMap::default(),
-        pauses,
-        next_call: 0,
-        storage_requests: Vec::new(),
-        cached_reads: VecDeque::new(),
-        large_reads: LargeReads::default(),
-        stop_reason: None,
-        has_logged_ready: false,
-        awaits_first_save: is_disk_new,
-        has_heard_peer: false,
-        planted_bug: settings.planted_bug,
-        security,
-        links: LinkWatch::new(settings.core.swim_interval),
-    }
+    };
+    let observers = Observers::new(settings, boot, &state, out.outputs(), security, current_defaults);
+    Server::new(state, boot, out, pauses, observers)
 }

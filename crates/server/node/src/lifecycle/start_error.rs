@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use cartwheel_store::OpenError;
 
 use crate::config::founders::TooFewFounders;
-use crate::error::FileError;
 use crate::security::SecurityFileError;
-use crate::tls::TlsFileError;
+use cartwheel_runtime::FileError;
+use cartwheel_tls::TlsFileError;
 
 /// Why a node could not start. Its data is unchanged, unless the store's error says otherwise.
 #[derive(Debug, thiserror::Error)]

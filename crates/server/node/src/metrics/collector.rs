@@ -11,7 +11,7 @@ use prometheus_client::metrics::{MetricType, TypedMetric};
 use crate::admin::disk::DiskReport;
 use crate::admin::report::Report;
 use crate::health::{CheckState, HealthReport};
-use crate::telemetry::clock_offset::ClockReport;
+use cartwheel_driver::peers::clock_offset::ClockReport;
 
 #[derive(Debug)]
 pub struct ReportCollector {

@@ -12,7 +12,7 @@ use crate::clients::audit::AuditLine;
 use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
 use crate::security::{Access, Principal, Reauthorization};
-use crate::server::NodeRequest;
+use crate::server::preference_list::preference_list_of;
 
 /// Runs a request, after checking that `principal` is authorized to make it.
 pub(super) async fn run(
@@ -46,7 +46,7 @@ pub(super) async fn run(
             list(client, reauthorization, &mut call, out).await
         }
         Dispatched::PreferenceList(key) => {
-            let asked = api.send_request(|answer| NodeRequest::PreferenceList(key, answer));
+            let asked = api.ask(move |state| preference_list_of(state, &key));
             let preflist = asked
                 .await
                 .map_err(|error| Refusal::from(Unavailable::from(error)))?;

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use crate::clients::api::BodyLimits;
 use crate::clients::memory::{COPIES, Reservation, UNCHARGED_BYTES};
 use crate::clients::pace::{Pace, TooSlow};
-use crate::tls::describe_io_error;
+use cartwheel_tls::describe_io_error;
 
 /// The buffer's capacity between frames.
 const IDLE_BYTES: usize = 4 << 10;
@@ -141,7 +141,7 @@ mod tests {
 
     use super::*;
     use crate::clients::pace::STEP_BYTES;
-    use crate::tls::Stream;
+    use cartwheel_tls::Stream;
 
     const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -175,7 +175,7 @@ mod tests {
         for (bytes, arrives) in [(STEP_BYTES, true), (10, false)] {
             let bodies = BodyLimits::new(1 << 20, 1 << 20, TIMEOUT);
             let (mut client, mut node) = pair();
-            crate::tasks::spawn_for_test(async move {
+            cartwheel_runtime::tasks::spawn_for_test(async move {
                 _ = client.write_u32(8 * bytes as u32).await;
                 while client.write_all(&vec![1; bytes]).await.is_ok() {
                     tokio::time::sleep(TIMEOUT / 2).await;

@@ -109,7 +109,7 @@ mod tests {
     async fn a_slow_client_may_continue_and_one_that_reads_nothing_times_out() {
         let (mut client, node) = tokio::io::duplex(10_000);
         let mut node = WriteTimeoutStream::new(Box::new(node), TIMEOUT);
-        let reader = crate::tasks::spawn_for_test(async move {
+        let reader = cartwheel_runtime::tasks::spawn_for_test(async move {
             let mut read = 0;
             while read < 150_000 {
                 tokio::time::sleep(TIMEOUT / 2).await;

@@ -25,8 +25,8 @@ use crate::clients::connection::{ClientConnection, ConnectionEnd};
 use crate::clients::linger::discard_input;
 use crate::clients::write_timeout::WriteTimeoutStream;
 use crate::security::{Denial, DenialReason, Login};
-use crate::tls::{Proof, Stream, Transport};
-use crate::util::connection_limiter::{ConnectionState, EVICTED};
+use cartwheel_runtime::connection_limiter::{ConnectionState, EVICTED};
+use cartwheel_tls::{Proof, Stream, Transport};
 
 const FAILED_LOGINS_MAX: u8 = 3;
 /// The timeout for shutting down the write side. With TLS, that sends a message, which the client has to

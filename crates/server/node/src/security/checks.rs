@@ -105,7 +105,7 @@ mod tests {
 
     /// Enqueues a check that no other request shares.
     fn enqueue(checks: &PasswordChecks, address: IpAddr) -> Option<QueuedCheck> {
-        checks.enqueue(address, &crate::runtime::random::<16>())
+        checks.enqueue(address, &cartwheel_runtime::random::<16>())
     }
 
     fn address(last: u8) -> IpAddr {

@@ -7,7 +7,7 @@ use cartwheel_core::membership::Metadata;
 use super::operators::{Grant, Role, SecurityRequest};
 use super::report::SecurityReport;
 use super::shared::{Entry, RoleValue, SourceValue, entries};
-use crate::tls::Revocation;
+use cartwheel_tls::Revocation;
 
 /// Adds only what the cluster has never had. So whoever can log in now still can, withdrawn access stays withdrawn,
 /// and a repeat completes an interrupted copy.

@@ -9,9 +9,9 @@ use serde::Deserialize;
 
 use super::password::{HashError, PasswordHash, deserialize_hash};
 use super::policy::{ALL, Grantee, Method, MissingType, Policy, Scope, Source, UnknownPermission, User};
-use crate::config::reload::FileContent;
 use crate::config::{ClientTls, TomlError};
-use crate::error::FileError;
+use cartwheel_runtime::FileError;
+use cartwheel_runtime::reload::FileContent;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -27,10 +27,10 @@ use super::required_permissions::Requirement;
 use super::safeguards::{Ports, Safeguards};
 use super::shared::SharedPolicy;
 use super::user_certificates::UserCertificates;
-use crate::config::reload::ReloadedFiles;
-use crate::error::FileError;
-use crate::runtime::random;
-use crate::tls::Proof;
+use cartwheel_runtime::FileError;
+use cartwheel_runtime::random;
+use cartwheel_runtime::reload::ReloadedFiles;
+use cartwheel_tls::Proof;
 
 const REMEMBERED_PASSWORDS_MAX: usize = 1024;
 
@@ -541,7 +541,7 @@ impl Gate {
             queue_slot.finish(is_correct);
             is_correct
         };
-        crate::runtime::blocking(work).await
+        cartwheel_runtime::blocking(work).await
     }
 }
 

@@ -23,13 +23,13 @@ use crate::clients::audit::BulkActions;
 use crate::clients::connection::ClientConnection;
 use crate::http::serve_connection;
 use crate::metrics::Metrics;
-use crate::peers::common_settings::CommonSettings;
 use crate::server::{ClientCall, NodeRequest};
 use crate::telemetry::rejections::Rejections;
-use crate::tls::{Certificates, Proof, Transport};
-use crate::util::connection_limiter::{ConnectionLimiter, ConnectionPermit};
-use crate::util::socket::SocketView;
-use crate::util::stop::StopSignal;
+use cartwheel_driver::peers::common_settings::CommonSettings;
+use cartwheel_runtime::connection_limiter::{ConnectionLimiter, ConnectionPermit};
+use cartwheel_runtime::socket::SocketView;
+use cartwheel_runtime::stop::StopSignal;
+use cartwheel_tls::{Certificates, Proof, Transport};
 
 /// The size of the buffer between client and node. Large enough for all test messages, so that neither side
 /// blocks.
@@ -131,7 +131,7 @@ impl Node {
     pub async fn pb(&self, user: Option<&str>) -> PbClient {
         let (client, node) = tokio::io::duplex(PIPE_BYTES);
         let api = Arc::clone(&self.api);
-        crate::tasks::spawn_for_test(async move {
+        cartwheel_runtime::tasks::spawn_for_test(async move {
             let (_stop, client) = connection(&api, ConnectionLimiter::new(1, 1).acquire().await);
             crate::pb::serve(Box::new(node), client, &Transport::default()).await;
         });
@@ -157,7 +157,7 @@ pub(super) async fn http(api: &Arc<ClientApi>, head: &str, user: Option<&str>) -
 async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &str) -> String {
     let (mut client, node) = tokio::io::duplex(PIPE_BYTES);
     let (stop, connection) = connection(api, ConnectionLimiter::new(1, 1).acquire().await);
-    let server = crate::tasks::spawn_for_test(serve_connection(Box::new(node), connection));
+    let server = cartwheel_runtime::tasks::spawn_for_test(serve_connection(Box::new(node), connection));
     let credentials = user.map(|user| format!("authorization: Basic {}\r\n", STANDARD.encode(user)));
     let credentials = credentials.unwrap_or_default();
     let request = format!(

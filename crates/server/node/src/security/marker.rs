@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use tokio::sync::watch;
 
 use super::policy::Policy;
-use crate::runtime;
+use cartwheel_runtime as runtime;
 
 const FILE: &str = "secured";
 
@@ -92,7 +92,7 @@ fn save(data: &Path, is_set: bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tasks::Task;
+    use cartwheel_runtime::tasks::Task;
 
     #[tokio::test]
     async fn security_stays_on_across_restarts_until_it_is_turned_off() {

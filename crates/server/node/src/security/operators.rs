@@ -12,7 +12,7 @@ use super::password::{HashError, PasswordHash, deserialize_hash};
 use super::policy::{ALL, GrantMistake, MissingType, Permission, Policy, Scope, means_any_type};
 use super::shared::{Entry, RoleValue, SourceValue, method, stored_entries};
 use super::withdrawals;
-use crate::tls::Revocation;
+use cartwheel_tls::Revocation;
 
 /// The body of `POST /cartwheel/security`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

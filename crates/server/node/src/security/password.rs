@@ -11,7 +11,7 @@ use ring::hmac;
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use serde::{Deserialize, Deserializer, de};
 
-use crate::runtime::random;
+use cartwheel_runtime::random;
 
 /// The iteration count for new hashes. One check takes about a fifth of a second on one core.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("not zero");

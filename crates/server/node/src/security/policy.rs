@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::password::PasswordHash;
-use crate::tls::{Proof, Revocation};
+use cartwheel_tls::{Proof, Revocation};
 
 /// Riak's permissions, plus `Admin`, `Monitor` and `Backup`, which are specific to Cartwheel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::policy::{Method, Policy};
 use super::shared::{Entry, policy_of};
-use crate::tls::Revocation;
+use cartwheel_tls::Revocation;
 
 /// The users and grants in the cluster state and in the reporting node's file, without password hashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,8 +15,8 @@ use super::operators::{CommandError, Grant, SecurityChange, SecurityRequest, cha
 use super::policy::{ALL, Method, Permission, Policy};
 use super::shared::{Entry, entries, policy_of, policy_of_entries};
 use crate::config::ConfigFile;
-use crate::config::addresses::Addresses;
-use crate::tls::{CertificateId, Revocation};
+use cartwheel_driver::peers::addresses::Addresses;
+use cartwheel_tls::{CertificateId, Revocation};
 
 /// The name of the clusters that `cartwheel dev` creates.
 pub const DEV_CLUSTER: &str = "dev";

@@ -18,7 +18,7 @@ use super::marker::{self, Marker};
 use super::password::PasswordHash;
 use super::policy::{ALL, Grantee, Method, Permission, Policy, Scope, Source, User};
 use super::withdrawals;
-use crate::tls::Revocation;
+use cartwheel_tls::Revocation;
 
 /// The policy from the cluster state, shared between clones.
 #[derive(Clone, Default)]

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::policy::{Method, Policy};
-use crate::tls::{CERTIFICATE_WARNING_DAYS, REMIND_INTERVAL, days_until};
+use cartwheel_tls::{CERTIFICATE_WARNING_DAYS, REMIND_INTERVAL, days_until};
 
 /// Has an entry only for users who have logged in, so strangers cannot make it grow.
 #[derive(Default)]

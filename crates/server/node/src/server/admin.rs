@@ -1,10 +1,12 @@
 //! Operators' changes: their validation and conversion for the core, and the responses to them.
 
 use cartwheel_core::membership::{Cluster, PlanError};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
+use cartwheel_core::{AdminOp, AdminReply};
+use cartwheel_driver::State;
 use tokio::sync::oneshot;
 
 use super::Server;
+use super::plans::{check_cancel, check_commit};
 use crate::admin::cluster::{
     AdminAnswer, CancelRequest, ChangeReport, CommitRequest, Names, fingerprint, lost_partitions, refusal,
 };
@@ -34,112 +36,94 @@ impl From<AdminOp> for OperatorOp {
     }
 }
 
-/// An operator's request that awaits the core's reply.
-pub(crate) struct AdminCall {
-    answer: AdminSender,
-    /// The change that the request stages, for the wording of an error.
-    staged: Option<ChangeReport>,
+pub(crate) fn submit(server: &mut Server, op: OperatorOp, answer: AdminSender) {
+    if server.admin_calls_running() >= CALLS_MAX {
+        let message = format!("{CALLS_MAX} admin requests are in progress; try again later");
+        drop(answer.send(Err(AdminError::new(AdminErrorKind::Overloaded, message))));
+        return;
+    }
+
+    match to_admin_op(&server.state, op) {
+        Ok((op, staged)) => server.administer(op, move |state, reply| {
+            drop(answer.send(response(state, reply, staged.as_ref())));
+        }),
+        Err(refused) => drop(answer.send(Err(refused))),
+    }
 }
 
-impl Server {
-    pub(super) fn on_operator_request(&mut self, op: OperatorOp, answer: AdminSender) {
-        match self.to_admin_op(op) {
-            Ok((op, staged)) => {
-                let call = self.next_call();
-                self.admin_calls.insert(call, AdminCall { answer, staged });
-                self.input(Input::Admin(AdminRequest { call, op }));
-            }
-            Err(refused) => drop(answer.send(Err(refused))),
+/// Validates `op`, and converts it for the core. Also returns the change that it stages, if any.
+fn to_admin_op(state: &State, op: OperatorOp) -> Result<(AdminOp, Option<ChangeReport>), AdminError> {
+    let status = state.node.status();
+    let cluster = status.cluster();
+    Ok(match op {
+        OperatorOp::Stage(report) => {
+            let (node, change) = report.to_change(cluster)?;
+            (AdminOp::Stage { node, change }, Some(report))
         }
+        OperatorOp::Core(op) => (op, None),
+        // A node that is not serving cannot do these. Ask the core for the plan instead, which changes
+        // nothing, so that the operator gets the core's reason for refusing.
+        OperatorOp::Commit(..) | OperatorOp::Cancel(..) | OperatorOp::AcceptLoss(_) if !status.serves() => {
+            (AdminOp::Plan, None)
+        }
+        OperatorOp::Commit(request, standings) => (commit_op(state, request, &standings)?, None),
+        OperatorOp::AcceptLoss(partitions) => (accept_loss(cluster, &partitions)?, None),
+        OperatorOp::Cancel(request, standings) => (cancel_op(state, &request, &standings)?, None),
+    })
+}
+
+fn commit_op(state: &State, request: CommitRequest, standings: &Standings) -> Result<AdminOp, AdminError> {
+    let cluster = state.node.status().cluster();
+    let plan = cluster.plan().map_err(|error| refusal(cluster, &error, None))?;
+    if request.plan.is_some_and(|shown| fingerprint(&plan) != shown) {
+        return Err(refusal(cluster, &PlanError::Changed, None));
     }
 
-    /// Validates `op`, and converts it for the core. Also returns the change that it stages, if any.
-    fn to_admin_op(&self, op: OperatorOp) -> Result<(AdminOp, Option<ChangeReport>), AdminError> {
-        if self.admin_calls.len() >= CALLS_MAX {
-            let message = format!("{CALLS_MAX} admin requests are in progress; try again later");
-            return Err(AdminError::new(AdminErrorKind::Overloaded, message));
-        }
+    check_commit(state, &plan, standings, request.force)?;
+    Ok(AdminOp::Commit { shown: Some(plan) })
+}
 
-        let status = self.node.status();
-        let cluster = status.cluster();
-        Ok(match op {
-            OperatorOp::Stage(report) => {
-                let (node, change) = report.to_change(cluster)?;
-                (AdminOp::Stage { node, change }, Some(report))
-            }
-            OperatorOp::Core(op) => (op, None),
-            // A node that is not serving cannot do these. Ask the core for the plan instead, which changes
-            // nothing, so that the operator gets the core's reason for refusing.
-            OperatorOp::Commit(..) | OperatorOp::Cancel(..) | OperatorOp::AcceptLoss(_)
-                if !status.serves() =>
-            {
-                (AdminOp::Plan, None)
-            }
-            OperatorOp::Commit(request, standings) => (self.commit_op(request, &standings)?, None),
-            OperatorOp::AcceptLoss(partitions) => (accept_loss(cluster, &partitions)?, None),
-            OperatorOp::Cancel(request, standings) => (self.cancel_op(&request, &standings)?, None),
-        })
+fn cancel_op(state: &State, request: &CancelRequest, standings: &Standings) -> Result<AdminOp, AdminError> {
+    let cluster = state.node.status().cluster();
+    let mut dead = Vec::new();
+    for name in &request.dead {
+        let node = cluster.member_id(name);
+        if !cluster.members.contains_key(&node) {
+            let message = format!("{name} is not a node of this cluster");
+            return Err(AdminError::new(AdminErrorKind::UnknownNode, message));
+        }
+        dead.push(node);
     }
 
-    fn commit_op(&self, request: CommitRequest, standings: &Standings) -> Result<AdminOp, AdminError> {
-        let cluster = self.node.status().cluster();
-        let plan = cluster.plan().map_err(|error| refusal(cluster, &error, None))?;
-        if request.plan.is_some_and(|shown| fingerprint(&plan) != shown) {
-            return Err(refusal(cluster, &PlanError::Changed, None));
-        }
-
-        self.check_commit(&plan, standings, request.force)?;
-        Ok(AdminOp::Commit { shown: Some(plan) })
+    // Try it on a copy first, so that an impossible cancellation is not reported as a risky one.
+    if let Err(error) = cluster.clone().cancel(&dead) {
+        return Err(refusal(cluster, &error, None));
     }
+    check_cancel(state, &dead, &standings.roll, request.force)?;
+    Ok(AdminOp::Cancel { dead })
+}
 
-    fn cancel_op(&self, request: &CancelRequest, standings: &Standings) -> Result<AdminOp, AdminError> {
-        let cluster = self.node.status().cluster();
-        let mut dead = Vec::new();
-        for name in &request.dead {
-            let node = cluster.member_id(name);
-            if !cluster.members.contains_key(&node) {
-                let message = format!("{name} is not a node of this cluster");
-                return Err(AdminError::new(AdminErrorKind::UnknownNode, message));
-            }
-            dead.push(node);
+/// `staged` is the change that the request has staged, for the wording of an error.
+fn response(
+    state: &State,
+    reply: AdminReply,
+    staged: Option<&ChangeReport>,
+) -> Result<AdminAnswer, AdminError> {
+    let status = state.node.status();
+    let cluster = status.cluster();
+    let refused = |error: PlanError| refusal(cluster, &error, staged);
+    let has_staged_changes = !cluster.staged.value.is_empty() || cluster.staged_n().is_some();
+    let response = match reply.result {
+        // Tell the operator if something keeps the staged changes from being committed.
+        Ok(None) if has_staged_changes => {
+            let problem = cluster.plan().err().map(refused);
+            Ok(AdminAnswer::of(cluster, None, problem))
         }
-
-        // Try it on a copy first, so that an impossible cancellation is not reported as a risky one.
-        if let Err(error) = cluster.clone().cancel(&dead) {
-            return Err(refusal(cluster, &error, None));
-        }
-        self.check_cancel(&dead, &standings.roll, request.force)?;
-        Ok(AdminOp::Cancel { dead })
-    }
-
-    pub(super) fn on_admin_reply(
-        &mut self,
-        AdminReply {
-            call,
-            result,
-            unreached,
-        }: AdminReply,
-    ) {
-        let Some(AdminCall { answer, staged }) = self.admin_calls.remove(&call) else {
-            return;
-        };
-
-        let status = self.node.status();
-        let cluster = status.cluster();
-        let refused = |error: PlanError| refusal(cluster, &error, staged.as_ref());
-        let has_staged_changes = !cluster.staged.value.is_empty() || cluster.staged_n().is_some();
-        let response = match result {
-            // Tell the operator if something keeps the staged changes from being committed.
-            Ok(None) if has_staged_changes => {
-                let problem = cluster.plan().err().map(refused);
-                Ok(AdminAnswer::of(cluster, None, problem))
-            }
-            Ok(plan) => Ok(AdminAnswer::of(cluster, plan.as_ref(), None)),
-            Err(error) => Err(refused(error)),
-        };
-        let unreached = Names(cluster).all(&unreached);
-        drop(answer.send(response.map(|answer| AdminAnswer { unreached, ..answer })));
-    }
+        Ok(plan) => Ok(AdminAnswer::of(cluster, plan.as_ref(), None)),
+        Err(error) => Err(refused(error)),
+    };
+    let unreached = Names(cluster).all(&reply.unreached);
+    response.map(|answer| AdminAnswer { unreached, ..answer })
 }
 
 fn accept_loss(cluster: &Cluster, partitions: &[u32]) -> Result<AdminOp, AdminError> {

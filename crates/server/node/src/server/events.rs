@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::error::REJOIN_ADVICE;
 use crate::telemetry::rejections::RejectionCounter;
-use crate::util::printable::printable;
+use cartwheel_runtime::printable::printable;
 
 const FOREIGN_NODES_MAX: usize = 1_024;
 

@@ -1,103 +1,76 @@
 //! Checks that reject changes that the core considers risky.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, RemovalRisks, RollCall};
+use cartwheel_core::membership::{Cluster, Plan, RemovalRisks, RollCall};
+use cartwheel_driver::State;
 
-use super::Server;
 use crate::admin::cluster::Names;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::standings::Standings;
-use crate::config::Member;
-use crate::config::addresses::Addresses;
-use crate::server::error::RunError;
 
-impl Server {
-    /// Stops the server if this node is gone from the cluster and may rejoin under a new name.
-    pub(super) fn check_members(&mut self) {
-        let status = self.node.status();
-        let cluster = status.cluster();
-
-        // A node with a stale copy may still have writes to hand off. The core decides when its data can be
-        // quarantined.
-        let has_stale_copy = matches!(
-            status.held_back(self.now.monotonic),
-            Some(NotReadyReason::OldCopy { .. })
-        );
-        if self.may_rejoin && cluster.is_gone(status.node()) && !has_stale_copy {
-            let contacts = cluster.active().map(|node| &cluster.members[&node].contact.value);
-            let members = contacts.filter_map(|contact| {
-                let addresses = Addresses::parse(&contact.address)?;
-                Some(Member::new(contact.name.clone(), addresses.peer))
-            });
-            let name = cluster.next_name(&self.about.node);
-            self.stop_reason = Some(RunError::Gone {
-                name,
-                members: members.collect(),
-            });
-        }
+/// Rejects a plan that a node's configuration does not allow. Unless forced, also rejects one
+/// that may lose data or split the cluster, or that must wait for an unreachable node.
+pub(super) fn check_commit(
+    state: &State,
+    plan: &Plan,
+    standings: &Standings,
+    is_forced: bool,
+) -> Result<(), AdminError> {
+    let cluster = state.node.status().cluster();
+    let participants = cluster.participants(plan);
+    if participants.iter().any(|node| !cluster.is_active(*node)) {
+        check_founders(cluster, &participants, standings)?;
+    }
+    if is_forced {
+        return Ok(());
     }
 
-    /// Rejects a plan that a node's configuration does not allow. Unless forced, also rejects one
-    /// that may lose data or split the cluster, or that must wait for an unreachable node.
-    pub(super) fn check_commit(
-        &self,
-        plan: &Plan,
-        standings: &Standings,
-        is_forced: bool,
-    ) -> Result<(), AdminError> {
-        let cluster = self.node.status().cluster();
-        let participants = cluster.participants(plan);
-        if participants.iter().any(|node| !cluster.is_active(*node)) {
-            check_founders(cluster, &participants, standings)?;
-        }
-        if is_forced {
-            return Ok(());
-        }
+    let abandoned = cluster.abandoned_partitions(plan);
+    check_removal(cluster, &plan.dead(), abandoned, &standings.roll)?;
 
-        let abandoned = cluster.abandoned_partitions(plan);
-        check_removal(cluster, &plan.dead(), abandoned, &standings.roll)?;
+    let awaited = cluster.awaited_by_commit(plan, &unreachable(state));
+    if awaited.is_empty() {
+        return Ok(());
+    }
+    let stopped = Names(cluster).all(&awaited).join(", ");
+    let message = format!(
+        "the change cannot finish without {stopped}, which this node cannot reach; \
+        start it or repair the network, or `clear` the plan; if it is dead, stage `remove` or `replace --dead`, which loses any \
+        writes that only it has; with --force, the change waits for it"
+    );
+    Err(AdminError::new(AdminErrorKind::Stopped, message))
+}
 
-        let awaited = cluster.awaited_by_commit(plan, &self.unreachable());
-        if awaited.is_empty() {
-            return Ok(());
-        }
-        let stopped = Names(cluster).all(&awaited).join(", ");
-        let message = format!(
-            "the change cannot finish without {stopped}, which this node cannot reach; \
-            start it or repair the network, or `clear` the plan; if it is dead, stage `remove` or `replace --dead`, which loses any \
-            writes that only it has; with --force, the change waits for it"
-        );
-        Err(AdminError::new(AdminErrorKind::Stopped, message))
+/// Rejects a cancellation that must wait for an unreachable node. Unless forced, also rejects one that may
+/// lose data or split the cluster.
+pub(super) fn check_cancel(
+    state: &State,
+    dead: &[NodeId],
+    roll: &RollCall,
+    is_forced: bool,
+) -> Result<(), AdminError> {
+    let cluster = state.node.status().cluster();
+    if !is_forced {
+        check_removal(cluster, dead, 0, roll)?;
     }
 
-    /// Rejects a cancellation that must wait for an unreachable node. Unless forced, also rejects one that may
-    /// lose data or split the cluster.
-    pub(super) fn check_cancel(
-        &self,
-        dead: &[NodeId],
-        roll: &RollCall,
-        is_forced: bool,
-    ) -> Result<(), AdminError> {
-        let cluster = self.node.status().cluster();
-        if !is_forced {
-            check_removal(cluster, dead, 0, roll)?;
-        }
-
-        let awaited = cluster.awaited_by_cancel(dead, &self.unreachable());
-        if awaited.is_empty() {
-            return Ok(());
-        }
-        let stopped = Names(cluster).all(&awaited).join(", ");
-        let message = format!(
-            "{stopped} would have to hand over its copies, but this node cannot reach it; \
-             start it, or name it with --dead, which loses any writes that only it has"
-        );
-        Err(AdminError::new(AdminErrorKind::Stopped, message))
+    let awaited = cluster.awaited_by_cancel(dead, &unreachable(state));
+    if awaited.is_empty() {
+        return Ok(());
     }
+    let stopped = Names(cluster).all(&awaited).join(", ");
+    let message = format!(
+        "{stopped} would have to hand over its copies, but this node cannot reach it; \
+         start it, or name it with --dead, which loses any writes that only it has"
+    );
+    Err(AdminError::new(AdminErrorKind::Stopped, message))
+}
 
-    pub(super) fn unreachable(&self) -> Vec<NodeId> {
-        self.node.status().unreachable(|node| self.peers.has_failed(node))
-    }
+pub(super) fn unreachable(state: &State) -> Vec<NodeId> {
+    state
+        .node
+        .status()
+        .unreachable(|node| state.peers.has_failed(node))
 }
 
 /// Checks that declaring the nodes `dead` has no risk beyond their own last writes. The error names all risks,

@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::NotReadyReason;
+use cartwheel_driver::State;
 
-use super::Server;
+use super::Observers;
+use crate::admin::cluster::ClusterReport;
 use crate::admin::report::{BackgroundReport, HintReport, PeerReport, Report};
 use crate::telemetry::rejections::RejectionReport;
 
-impl Server {
-    pub(super) fn report(&self) -> Report {
-        let status = self.node.status();
-        let names = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| self.peers.name(node)).collect();
+impl Observers {
+    pub fn report(&self, state: &State) -> Report {
+        let status = state.node.status();
+        let names = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| state.peers.name(node)).collect();
         let member = status.cluster().status(status.node());
         let hints = status.hints().into_iter().map(|(home, total)| HintReport {
-            home: self.peers.name(home),
+            home: state.peers.name(home),
             keys: total.keys,
             bytes: total.bytes,
         });
@@ -24,8 +26,10 @@ impl Server {
             about: self.about.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             serves: status.serves(),
-            is_starting: status.held_back(self.now.monotonic) == Some(NotReadyReason::Starting),
-            held_back: status.held_back(self.now.monotonic).map(|why| self.explain(why)),
+            is_starting: status.held_back(state.now.monotonic) == Some(NotReadyReason::Starting),
+            held_back: status
+                .held_back(state.now.monotonic)
+                .map(|why| self.explain(state, why)),
             member: member.map(Into::into).unwrap_or_default(),
             ring: status.cluster().ring.version().to_string(),
             membership_idle: status.membership_idle(),
@@ -41,15 +45,15 @@ impl Server {
             n_val_exchanges: status.n_val_exchanges(),
             records_fetched: status.records_fetched(),
             recovering: status.recovering(),
-            trees_missing: self.store.trees_missing(),
+            trees_missing: state.store.trees_missing(),
             handoff_open: status.handoff_open(),
             records_given: status.records_given(),
             reaped: status.reaped(),
             background: status.background().map(BackgroundReport::of),
             counters: self.counters.total,
-            minute_ago: self.counters.minute_ago(self.now.monotonic),
+            minute_ago: self.counters.minute_ago(state.now.monotonic),
             flight: self.flight.report(),
-            peers: self.peers.iter().map(PeerReport::of).collect(),
+            peers: state.peers.iter().map(PeerReport::of).collect(),
             slow_requests: self.slow.report(),
             // The HTTP API fills in these fields, because only its tasks have the information or may block on
             // the disk.
@@ -65,24 +69,24 @@ impl Server {
         }
     }
 
-    fn explain(&self, why: NotReadyReason) -> String {
+    fn explain(&self, state: &State, why: NotReadyReason) -> String {
         match why {
             NotReadyReason::Occupied { peer } => format!(
                 "it is turned away by {}, which has accepted another process under the same name; stop \
                  one of the two",
-                self.peers.name(peer)
+                state.peers.name(peer)
             ),
-            NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers()),
+            NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers(state)),
             other @ NotReadyReason::OldCopy { .. } => other.to_string(),
         }
     }
 
-    fn awaited_peers(&self) -> String {
-        let members = &self.node.status().cluster().members;
+    fn awaited_peers(&self, state: &State) -> String {
+        let members = &state.node.status().cluster().members;
         let silent = members
             .iter()
             .filter(|(_, member)| member.status.is_active() && member.boots.is_empty());
-        let silent: Vec<String> = silent.map(|(node, _)| self.peers.name(*node)).collect();
+        let silent: Vec<String> = silent.map(|(node, _)| state.peers.name(*node)).collect();
         if !silent.is_empty() {
             return format!(
                 "is waiting for the other founding members, which may have the cluster's data; it has not heard \
@@ -91,17 +95,23 @@ impl Server {
                 silent.join(", ")
             );
         }
-        if self.is_empty_founder && self.node.status().cluster().id().is_none() {
+        if self.is_empty_founder && state.node.status().cluster().id().is_none() {
             return "is listening for former peers before it bootstraps a cluster (founding_wait_ms)"
                 .to_owned();
         }
 
         let is_gone = |name: &str| {
             let mut former = members.iter().filter(|(_, member)| member.status.is_gone());
-            former.any(|(node, _)| self.peers.name(*node) == name)
+            former.any(|(node, _)| state.peers.name(*node) == name)
         };
-        let peers = self.peers.iter().map(|peer| peer.name.as_str());
+        let peers = state.peers.iter().map(|peer| peer.name.as_str());
         let peers = Vec::from_iter(peers.filter(|name| !is_gone(name)));
         format!("has not heard enough from its peers yet ({})", peers.join(", "))
     }
+}
+
+pub(crate) fn cluster_report(state: &State) -> ClusterReport {
+    ClusterReport::of(&state.peers.credentials().cluster, &state.node, |node| {
+        state.peers.name(node)
+    })
 }

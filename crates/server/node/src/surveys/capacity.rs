@@ -8,8 +8,9 @@ use crate::admin::cluster::{AdminAnswer, CommitRequest, PlanReport};
 use crate::admin::disk::DiskReport;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::ClientApi;
-use crate::peers::inquiry::{Content, InquiryError, Question};
-use crate::server::{NodeRequest, OperatorOp};
+use crate::server::OperatorOp;
+use crate::server::inquiries;
+use cartwheel_driver::peers::inquiry::{Content, InquiryError, Question};
 
 /// The part of a node's summary needed here. The rest may differ between releases.
 #[derive(Deserialize)]
@@ -58,7 +59,7 @@ impl ClientApi {
     /// Asks the nodes in `reports` about their disks, and fills in the sizes and estimates.
     async fn measure(&self, reports: &mut [SpaceReport]) -> Result<(), AdminError> {
         // A survey only asks the directory's members, but a plan also involves joining nodes.
-        let mut directory = self.send_request(NodeRequest::Directory).await?;
+        let mut directory = self.ask(inquiries::directory).await?;
         let mut nodes = std::mem::take(&mut directory.members);
         nodes.append(&mut directory.joining);
         nodes.retain(|(node, _)| reports.iter().any(|report| report.node == directory.name(*node)));

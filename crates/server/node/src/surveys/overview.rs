@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use crate::admin::error::AdminError;
 use crate::admin::status_page::Overview;
 use crate::clients::api::ClientApi;
-use crate::peers::inquiry::Question;
-use crate::server::NodeRequest;
+use crate::server::inquiries;
+use crate::server::report::cluster_report;
+use cartwheel_driver::peers::inquiry::Question;
 
 impl ClientApi {
     pub async fn overview(&self) -> Result<Arc<Overview>, AdminError> {
@@ -17,7 +18,7 @@ impl ClientApi {
     }
 
     async fn survey_for_overview(&self) -> Result<Overview, AdminError> {
-        let directory = self.send_request(NodeRequest::Directory).await?;
+        let directory = self.ask(inquiries::directory).await?;
 
         let mut nodes = BTreeMap::<String, Value>::new();
         for (node, content) in self.survey(&directory, Question::summary()).await {
@@ -26,7 +27,7 @@ impl ClientApi {
             nodes.insert(directory.name(node), entry);
         }
 
-        let cluster = self.send_request(NodeRequest::Cluster).await?;
+        let cluster = self.ask(cluster_report).await?;
         Ok(Overview::new(cluster, nodes))
     }
 }

@@ -15,9 +15,9 @@ use crate::admin::error::AdminError;
 use crate::admin::report::Report;
 use crate::clients::api::ClientApi;
 use crate::health::{Check, CheckState};
-use crate::peers::inquiry::{Content, InquiryError, Question, REPLY_BYTES_MAX, Responder};
-use crate::server::NodeRequest;
+use crate::server::common_settings::with_security;
 use crate::telemetry::machine::MemoryReport;
+use cartwheel_driver::peers::inquiry::{Content, InquiryError, Question, REPLY_BYTES_MAX, Responder};
 
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -47,9 +47,9 @@ impl ClientApi {
                     .map_err(|error| InquiryError::Remote(error.message))?;
                 Ok(summary.to_string().into())
             }
-            None => {
-                Ok(serde_json::to_vec(&self.settings.with_security(&self.gate, &self.certificates))?.into())
-            }
+            None => Ok(
+                serde_json::to_vec(&with_security(&self.settings, &self.gate, &self.certificates))?.into(),
+            ),
         }
     }
 
@@ -83,7 +83,7 @@ impl ClientApi {
     /// Returns the server task's report, plus the parts that the server task does not have or must not block
     /// on.
     pub async fn full_report(&self) -> Result<Report, AdminError> {
-        let report = self.send_request(NodeRequest::Status).await?;
+        let report = self.node_report().await?;
         let certificates = self.certificates.report();
         let strangers = self.rejections.report();
         let disk = self.disk_report().await;

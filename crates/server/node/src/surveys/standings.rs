@@ -7,8 +7,8 @@ use crate::admin::error::AdminError;
 use crate::admin::standings::Standings;
 use crate::clients::api::ClientApi;
 use crate::config::founders::Founders;
-use crate::peers::inquiry::{Content, InquiryError, Question};
-use crate::server::NodeRequest;
+use crate::server::inquiries;
+use cartwheel_driver::peers::inquiry::{Content, InquiryError, Question};
 
 /// One node's reply.
 #[derive(Serialize, Deserialize)]
@@ -20,7 +20,7 @@ struct Standing {
 
 impl ClientApi {
     pub(crate) async fn standings(&self) -> Result<Standings, AdminError> {
-        let mut directory = self.send_request(NodeRequest::Directory).await?;
+        let mut directory = self.ask(inquiries::directory).await?;
         directory.members.append(&mut directory.joining);
 
         let mut standings = Standings::default();
@@ -38,7 +38,7 @@ impl ClientApi {
     }
 
     pub(super) async fn own_standing(&self) -> Content {
-        let directory = self.send_request(NodeRequest::Directory).await;
+        let directory = self.ask(inquiries::directory).await;
         let directory = directory.map_err(|error| InquiryError::Remote(error.message))?;
 
         let mut reaches = Vec::new();

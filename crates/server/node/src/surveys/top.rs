@@ -17,8 +17,9 @@ use crate::admin::top::tally::{TALLY_BYTES_MAX, Tally};
 use crate::admin::top::{HotKey, LargeBucket, LargeKey, Sizes, TopReport, TopRequest, Traffic};
 use crate::clients::api::ClientApi;
 use crate::clients::memory::COPIES;
-use crate::peers::inquiry::{Content, Directory, Question, TopQuestion};
-use crate::server::NodeRequest;
+use crate::server::inquiries;
+use crate::server::inquiries::homes_of_partitions;
+use cartwheel_driver::peers::inquiry::{Content, Directory, Question, TopQuestion};
 
 const RING_TOKENS: u128 = 1 << 64;
 
@@ -28,8 +29,8 @@ impl ClientApi {
             let busy = "this node is already serving a `top`; try again when it has ended";
             return Err(AdminError::new(AdminErrorKind::Overloaded, busy));
         };
-        let homes = self.send_request(NodeRequest::Homes).await??;
-        let directory = self.send_request(NodeRequest::Directory).await?;
+        let homes = self.ask(homes_of_partitions).await??;
+        let directory = self.ask(inquiries::directory).await?;
 
         let mut missing = BTreeMap::new();
         let mut ready = BTreeMap::new();

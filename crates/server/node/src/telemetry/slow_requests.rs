@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use self::traces::Trace;
 use crate::telemetry::rejections::RejectionCounter;
-use crate::util::printable::printable_key;
+use cartwheel_runtime::printable::printable_key;
 
 pub(crate) use traces::Traces;
 

@@ -52,7 +52,7 @@ fn set(props: &mut Props, name: &str, value: &Value, n: u8) -> Result<(), Proper
         "datatype" => props.datatype = Some(datatype(value)?),
         "hll_precision" => props.hll_precision = Some(precision(value)?),
         _ if let Some(spec) = NumberSpec::named(name) => {
-            props.numbers[spec.prop] = Some(number(spec, value)?)
+            props.numbers[spec.prop] = Some(number(spec, value)?);
         }
         "consistent" if boolean(name, value) == Ok(false) => {}
         "consistent" => return Err(PropertyError::ours(name, "strong consistency is not implemented")),

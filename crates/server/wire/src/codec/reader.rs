@@ -45,12 +45,12 @@ impl<'a> Fields<'a> {
     fn index(&mut self, mut part: &'a [u8]) -> Result<()> {
         while !part.is_empty() {
             let (tag, value) = take_field(&mut part)?;
-            if let Some(last) = self.last.get_mut(tag as usize) {
-                if let Some(earlier) = last.replace(value) {
-                    self.repeated |= 1 << tag;
-                    if earlier.wire_type() != value.wire_type() {
-                        *last = Some(Value::MIXED);
-                    }
+            if let Some(last) = self.last.get_mut(tag as usize)
+                && let Some(earlier) = last.replace(value)
+            {
+                self.repeated |= 1 << tag;
+                if earlier.wire_type() != value.wire_type() {
+                    *last = Some(Value::MIXED);
                 }
             }
         }

@@ -72,7 +72,7 @@ fn put_forwarded(out: &mut Writer, put: &ForwardMessage) {
     put_fields!(out, 1 request, 3 key, 4 time_left);
     // The put has no field for its timestamp. The time of its context is one microsecond earlier, and 0 stands for itself.
     out.nested(5, |out| {
-        put_vector(out, &context.0, WallTime(written_at.0.saturating_sub(1)))
+        put_vector(out, &context.0, WallTime(written_at.0.saturating_sub(1)));
     });
     put_fields! {
         out, 6 total, 7 n, 8 value as Inline, 10 homes, 11 sloppy as NOT, 14 is_offer, 15 expiry as EXPIRY,

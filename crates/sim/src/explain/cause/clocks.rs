@@ -11,7 +11,7 @@ use cartwheel_core::time::WallTime;
 use super::Cause;
 use super::trail::{Event, Trail, hits, lane};
 use crate::scenario::Span;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::trace::record_change::Issued;
 use crate::trace::recording::Arrival;
 use crate::trace::{Lane, MessageKind};
@@ -232,7 +232,10 @@ fn decisive_jumps<'a>(
 /// Returns the jumps of `node`'s clock before `now`, in order.
 fn all_jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<Jump<'a>> {
     let jump = |event: &'a Event| match event.fault()? {
-        fault @ Fault::ClockJump { by_ms, .. } if hits(fault, node) => Some(Jump {
+        fault @ Fault {
+            kind: FaultKind::ClockJump { by_ms },
+            ..
+        } if hits(fault, node) => Some(Jump {
             event,
             by_us: by_ms * 1_000,
         }),

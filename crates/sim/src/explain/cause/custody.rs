@@ -10,7 +10,7 @@ use cartwheel_core::version::Dot;
 
 use super::Cause;
 use super::trail::{Event, Trail, hits};
-use crate::scenario::faults::{Fault, Trait};
+use crate::scenario::faults::{Fault, FaultKind, Trait};
 use crate::trace::fields::UpdateKind;
 use crate::trace::record_change::{DiskChange, Occasion, State};
 use crate::trace::{Lane, MessageKind, request_name};
@@ -28,7 +28,7 @@ pub struct Subject<'a> {
     place: Option<usize>,
     /// For a data type update, the dots that coordinators gave it.
     dots: Vec<Dot>,
-    /// For a ledger entry, its bits.
+    /// For a ledger entry, its bit.
     entry: Entries,
 }
 
@@ -71,9 +71,7 @@ impl<'a> Subject<'a> {
     }
 
     pub fn of_entry(trail: &'a Trail, number: u8) -> Option<Self> {
-        // An entry has two bits, and either shows its presence: a counter that has counted the entry twice
-        // has the higher one set instead of the lower.
-        let entry = 0b11 * entries::entry(number);
+        let entry = entries::entry(number);
         let (coordination, _) = trail
             .stores()
             .find(|(_, change)| change.after.entries() & entry != 0)?;
@@ -199,14 +197,16 @@ impl Custody<'_> {
         };
 
         if was_synced
-            && let Some(lie) = last_fault(trail, event, |fault| matches!(fault, Fault::LyingSync { .. }))
+            && let Some(lie) = last_fault(trail, event, |fault| matches!(fault.kind, FaultKind::LyingSync))
             && lie.ends_ns() > self.arrival.at_ns
         {
             let lie = cause.blame(lie);
             return format!("had only pretended to sync it during {lie}, and lost it due to {name}");
         }
 
-        let stall = last_fault(trail, event, |fault| matches!(fault, Fault::DiskStall { .. }));
+        let stall = last_fault(trail, event, |fault| {
+            matches!(fault.kind, FaultKind::DiskStall { .. })
+        });
         let because = cause.blame_with(" because of", stall.filter(|stall| stall.lasts_at(event.at_ns)));
         format!("had not synced it yet{because}, and lost it due to {name}")
     }

@@ -7,7 +7,7 @@ use super::trail::{Event, Trail};
 use super::{Cause, deletes, missing_copies, obstacles};
 use crate::trace::fields::UpdateKind;
 use crate::util::words::and;
-use crate::workload::entries::{DOUBLED, entry};
+use crate::workload::entries::entry;
 
 /// Explains an entry that was lost, came back after its removal, or was counted twice.
 pub fn wrong_entry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
@@ -107,11 +107,9 @@ fn describe_origin(
 }
 
 fn counted_twice(trail: &Trail, subject: &Subject<'_>, number: u8, cause: &mut Cause) -> Option<()> {
-    // Each entry has two bits, and counting it twice carries into the higher one.
-    let doubled = (0b11 * entry(number)) & DOUBLED;
     let (event, change) = trail
         .stores()
-        .find(|(_, change)| change.after.entries() & doubled != 0)?;
+        .find(|(_, change)| change.after.doubled_entries() & entry(number) != 0)?;
 
     let coordinates_request = |step: &&Event| {
         step.request == subject.coordination.request && step.dot().is_some() && step.store().is_some()

@@ -12,7 +12,7 @@ use super::trail::{Event, Store, Trail, hits, lane};
 use super::{Cause, members};
 use crate::report::Traffic;
 use crate::scenario::SlowDisk;
-use crate::scenario::faults::{Fault, Stall, Trait};
+use crate::scenario::faults::{Fault, FaultKind, Stall, Trait};
 use crate::trace::fields::Error;
 use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind};
@@ -403,7 +403,7 @@ fn stops_node(fault: &Fault, node: Lane) -> bool {
 
 /// Like [`hits`], but excludes the joining node of a `replace`.
 fn targets_existing(fault: &Fault, node: Lane) -> bool {
-    hits(fault, node) && !matches!(fault, Fault::Replace { with, .. } if lane(*with) == node)
+    hits(fault, node) && !matches!(fault.kind, FaultKind::Replace { with } if lane(with) == node)
 }
 
 /// Returns the fault that, at `now`, drops messages on a link whose ends satisfy `is_wanted`.
@@ -415,13 +415,13 @@ pub fn cut<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn((Lane, Lane)) -
         .collect();
 
     trail.lasting_fault(now, |fault| {
-        wanted.iter().any(|(one, other)| match fault {
-            Fault::Partition { side, .. } => side.contains(one) != side.contains(other),
-            Fault::PartialPartition { pairs, .. } => {
+        wanted.iter().any(|(one, other)| match &fault.kind {
+            FaultKind::Partition { side } => side.contains(one) != side.contains(other),
+            FaultKind::PartialPartition { pairs } => {
                 pairs.contains(&[*one, *other]) || pairs.contains(&[*other, *one])
             }
-            Fault::OneWay { from, to, .. } => from.contains(one) && to.contains(other),
-            Fault::DropAcks { from, to, .. } => is_reply && from.contains(one) && to.contains(other),
+            FaultKind::OneWay { from, to } => from.contains(one) && to.contains(other),
+            FaultKind::DropAcks { from, to } => is_reply && from.contains(one) && to.contains(other),
             _ => false,
         })
     })
@@ -456,11 +456,11 @@ fn added_delay_ns(trail: &Trail, fault: &Fault, sent: &Event, took_ns: u64) -> u
 
     // With simulated connections, bytes are delayed rather than messages, and a message's own delay is not
     // known. Its whole time in flight then serves as an upper estimate.
-    match fault {
-        Fault::SlowNode { node, factor, .. } if [sender, receiver].contains(node) => {
+    match &fault.kind {
+        FaultKind::SlowNode { factor } if [sender, receiver].contains(&fault.target()) => {
             took_ns - took_ns / u64::from(*factor)
         }
-        Fault::LateLink { from, to, by, .. } if is_on_link(from, to) => {
+        FaultKind::LateLink { from, to, by, .. } if is_on_link(from, to) => {
             let late_ns = if trail.has_connections {
                 took_ns
             } else {
@@ -469,7 +469,7 @@ fn added_delay_ns(trail: &Trail, fault: &Fault, sent: &Event, took_ns: u64) -> u
             // The delay is exponentially distributed with the mean `by`, so it hardly ever exceeds this.
             late_ns.min(by.ns().saturating_mul(10))
         }
-        Fault::NarrowLink { from, to, .. } if is_on_link(from, to) => {
+        FaultKind::NarrowLink { from, to, .. } if is_on_link(from, to) => {
             if trail.has_connections {
                 took_ns
             } else {
@@ -527,7 +527,7 @@ pub fn of_error<'a>(trail: &'a Trail, error: &'a Error, sent: &Event, reply: &'a
 /// Returns the fault that stalls the disk of `node` for `request`.
 pub fn stall<'a>(trail: &'a Trail, node: Lane, request: &Event, now: &Event) -> Option<&'a Event> {
     trail.lasting_fault(now, |fault| {
-        matches!(fault, Fault::DiskStall { what, .. } if *what == Stall::Everything || !is_read(request))
+        matches!(fault.kind, FaultKind::DiskStall { what } if what == Stall::Everything || !is_read(request))
             && hits(fault, node)
     })
 }
@@ -536,14 +536,17 @@ pub fn stall<'a>(trail: &'a Trail, node: Lane, request: &Event, now: &Event) -> 
 pub fn disk_error<'a>(trail: &'a Trail, node: Lane, request: &Event, now: &Event) -> Option<&'a Event> {
     if let Some(last) = trail.last_state_change(now, node)
         && let Some(damage) = trail.fault_behind(last)
-        && matches!(damage.fault(), Some(Fault::CorruptRecord { .. }))
+        && matches!(
+            damage.fault().map(|fault| &fault.kind),
+            Some(FaultKind::CorruptRecord { .. })
+        )
     {
         return Some(damage);
     }
 
-    let fails_request = |fault: &Fault| match fault {
-        Fault::ReadErrors { .. } => is_read(request) && hits(fault, node),
-        Fault::WriteErrors { .. } | Fault::DiskFull { .. } => !is_read(request) && hits(fault, node),
+    let fails_request = |fault: &Fault| match &fault.kind {
+        FaultKind::ReadErrors { .. } => is_read(request) && hits(fault, node),
+        FaultKind::WriteErrors { .. } | FaultKind::DiskFull => !is_read(request) && hits(fault, node),
         _ => false,
     };
     trail

@@ -6,7 +6,7 @@ use cartwheel_core::membership::PlanError;
 use super::custody::destroys;
 use super::trail::{Event, Trail, hits};
 use super::{Cause, members, obstacles};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::trace::Lane;
 use crate::trace::recording::StepKind;
 
@@ -108,10 +108,10 @@ fn asks_for(fault: &Fault, command: &AdminOp) -> bool {
                     .first()
                     .is_some_and(|first| u64::from(*first) == node.0)
         }
-        AdminOp::StageN { .. } => matches!(fault, Fault::RaiseN { .. }),
-        AdminOp::Cancel { .. } => matches!(fault, Fault::Cancel { .. }),
+        AdminOp::StageN { .. } => matches!(fault.kind, FaultKind::RaiseN { .. }),
+        AdminOp::Cancel { .. } => matches!(fault.kind, FaultKind::Cancel { .. }),
         AdminOp::Clear | AdminOp::Plan | AdminOp::Commit { .. } => members::changes_members(fault),
         AdminOp::SetProps { .. } | AdminOp::ResetProps { .. } => members::sets_props(fault),
-        _ => matches!(fault, Fault::SetType { .. }),
+        _ => matches!(fault.kind, FaultKind::SetType { .. }),
     }
 }

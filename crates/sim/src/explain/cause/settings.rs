@@ -2,14 +2,14 @@
 
 use super::Cause;
 use super::trail::{Event, Trail};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::trace::MessageKind;
 use crate::util::words::and;
 
 /// Returns the last change to the bucket before `now` that satisfies `is_wanted`, unless its properties have
 /// been reset since.
 fn last_change<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn(&Fault) -> bool) -> Option<&'a Event> {
-    let is_reset = |fault: &Fault| matches!(fault, Fault::ResetProps { .. });
+    let is_reset = |fault: &Fault| matches!(fault.kind, FaultKind::ResetProps { .. });
     let is_match = |event: &&Event| {
         event
             .fault()
@@ -24,8 +24,8 @@ fn last_change<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn(&Fault) -> 
 /// Returns the last fault before `now` that made the bucket keep only one value. Nodes may still apply that
 /// setting after it is reverted.
 pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
-    trail.fault(..=now.at_ns, |fault| match fault {
-        Fault::SetProps {
+    trail.fault(..=now.at_ns, |fault| match &fault.kind {
+        FaultKind::SetProps {
             allow_mult,
             last_write_wins,
             ..
@@ -42,13 +42,15 @@ pub fn quorums(trail: &Trail, answer: &Event, cause: &mut Cause) {
     let is_success = answer.receives(MessageKind::Answer);
 
     // PR, PW and `node_confirms` only add conditions, so they are blamed only for a request that failed.
-    let of_quorums = last_change(trail, answer, |fault| match fault {
-        Fault::SetQuorums { r, pr, .. } if is_get => r.is_some() || (!is_success && pr.is_some()),
-        Fault::SetQuorums { w, pw, dw, .. } => w.is_some() || dw.is_some() || (!is_success && pw.is_some()),
+    let of_quorums = last_change(trail, answer, |fault| match &fault.kind {
+        FaultKind::SetQuorums { r, pr, .. } if is_get => r.is_some() || (!is_success && pr.is_some()),
+        FaultKind::SetQuorums { w, pw, dw, .. } => {
+            w.is_some() || dw.is_some() || (!is_success && pw.is_some())
+        }
         _ => false,
     });
-    let of_homes = last_change(trail, answer, |fault| match fault {
-        Fault::SetProps {
+    let of_homes = last_change(trail, answer, |fault| match &fault.kind {
+        FaultKind::SetProps {
             n_val, node_confirms, ..
         } => n_val.is_some() || (!is_success && !is_get && node_confirms.is_some()),
         _ => false,

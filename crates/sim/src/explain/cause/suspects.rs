@@ -8,10 +8,8 @@
 use std::ops::Range;
 
 use super::Cause;
-use crate::scenario::Span;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
-use crate::trace::fault_name::fault_name;
 use crate::util::parallel;
 use crate::util::words::{and, plural, seconds};
 
@@ -55,11 +53,7 @@ pub struct Suspects<'a> {
 }
 
 pub(super) fn name(fault: &Fault) -> String {
-    format!(
-        "the fault at {} ({})",
-        seconds(fault.at().ns()),
-        fault_name(fault)
-    )
+    format!("the fault at {} ({})", seconds(fault.at.ns()), fault.clause())
 }
 
 impl Suspects<'_> {
@@ -316,18 +310,15 @@ fn is_significant(with: u64, without: u64, named: &[Fault]) -> bool {
 fn is_named(listed: &Fault, named: &[Fault]) -> bool {
     named.iter().any(|part| {
         let is_within =
-            |at: &Span, lasts: &Span| (at.ns()..at.ns().saturating_add(lasts.ns())).contains(&part.at().ns());
-        match (listed, part) {
-            (Fault::CrashLoop { at, lasts, .. }, Fault::Crash { .. })
-            | (Fault::Flapping { at, lasts, .. }, Fault::Partition { .. }) => {
-                is_within(at, lasts) && listed.nodes() == part.nodes()
+            (listed.at.ns()..listed.at.ns().saturating_add(listed.lasts.ns())).contains(&part.at.ns());
+        match (&listed.kind, &part.kind) {
+            (FaultKind::CrashLoop { .. }, FaultKind::Crash)
+            | (FaultKind::Flapping { .. }, FaultKind::Partition { .. }) => {
+                is_within && listed.nodes() == part.nodes()
             }
-            (Fault::RollingRestart { at, .. }, Fault::Restart { .. }) => *at <= part.at(),
-            (Fault::After { at, then, .. }, _) => {
-                *at <= part.at()
-                    && then
-                        .iter()
-                        .any(|fault| fault.clone().struck_at(part.at()) == *part)
+            (FaultKind::RollingRestart { .. }, FaultKind::Restart) => listed.at <= part.at,
+            (FaultKind::After { then, .. }, _) => {
+                listed.at <= part.at && then.iter().any(|fault| fault.clone().struck_at(part.at) == *part)
             }
             _ => listed == part,
         }

@@ -11,7 +11,7 @@ use cartwheel_core::ring::Partition;
 pub use self::event::Event;
 use crate::report::Report;
 use crate::report::failure::Failure;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::{ClusterSpec, SlowDisk};
 use crate::trace::fields::Field;
 use crate::trace::record_change::{DiskChange, Issued, RecordChange};
@@ -164,7 +164,7 @@ impl Trail {
 
     /// Calls `tell` on the trail with `fault` removed. The fault is restored if `tell` returns `None`.
     pub fn without_fault<T>(&mut self, fault: &Fault, tell: impl FnOnce(&Self) -> Option<T>) -> Option<T> {
-        let is_match = |event: &Event| event.at_ns == fault.at().ns() && event.fault() == Some(fault);
+        let is_match = |event: &Event| event.at_ns == fault.at.ns() && event.fault() == Some(fault);
         let index = self.events.iter().position(is_match)?;
 
         // Without its fields, the event no longer counts as a fault, and all events keep their indexes.
@@ -191,9 +191,9 @@ impl Trail {
 
     /// Returns whether `fault` changes the properties of the key's bucket.
     pub fn changes_bucket(&self, fault: &Fault) -> bool {
-        let (Fault::SetProps { bucket, .. }
-        | Fault::SetQuorums { bucket, .. }
-        | Fault::ResetProps { bucket, .. }) = fault
+        let (FaultKind::SetProps { bucket, .. }
+        | FaultKind::SetQuorums { bucket, .. }
+        | FaultKind::ResetProps { bucket }) = &fault.kind
         else {
             return false;
         };

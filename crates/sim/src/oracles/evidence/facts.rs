@@ -13,7 +13,7 @@ use super::disk_queues::{Access, DiskQueues};
 use super::forwards::Forwards;
 use super::limits::HintRoom;
 use super::service::ServiceRecord;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
@@ -116,10 +116,12 @@ impl Facts {
         let lasts_ns = fault.lasts_ns().unwrap_or(0);
         let until_ns = now_ns.saturating_add(lasts_ns).min(end_ns).max(now_ns);
 
-        match *fault {
-            Fault::DiskStall { node, .. } => self.on_stall(NodeIndex::from_number(node), now_ns, until_ns),
-            Fault::DiskFull { node, .. } => {
-                self.on_disk_fault(NodeIndex::from_number(node), now_ns, until_ns);
+        match fault.kind {
+            FaultKind::DiskStall { .. } => {
+                self.on_stall(NodeIndex::from_number(fault.target()), now_ns, until_ns);
+            }
+            FaultKind::DiskFull => {
+                self.on_disk_fault(NodeIndex::from_number(fault.target()), now_ns, until_ns);
             }
             _ => {}
         }

@@ -5,7 +5,7 @@ use cartwheel_core::membership::MemberStatus;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::FaultKind;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
@@ -40,7 +40,7 @@ impl NodeOutages {
         let has_clones = scenario.nemesis.is_some_and(|nemesis| nemesis.copy_beside > 0)
             || scenario
                 .all_faults()
-                .any(|fault| matches!(fault, Fault::CopyBeside { .. }));
+                .any(|fault| matches!(fault.kind, FaultKind::CopyBeside { .. }));
 
         let down = NodeState {
             down_since_ns: Some(0),

@@ -22,7 +22,7 @@ use super::merged;
 use crate::oracles::Findings;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
-use crate::workload::entries::{self, DOUBLED, Entries};
+use crate::workload::entries::{self, Entries};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// What the owner of a key means to do with a write.
@@ -293,10 +293,11 @@ impl LedgerOracle {
     /// Checks the final state, given that counters remember `request_ids_max` request IDs.
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, request_ids_max: usize, findings: &mut Findings) {
         for (key, account) in self.0.iter().filter(|(_, account)| !account.is_shared) {
-            let held = entries::of(&held_by_members(snapshot, key));
+            let state = held_by_members(snapshot, key);
+            let held = entries::of(&state);
             account.check_present(key, held, findings);
             account.check_absent(key, held, findings);
-            account.check_counted_once(key, held, request_ids_max, findings);
+            account.check_counted_once(key, entries::doubled(&state), request_ids_max, findings);
         }
     }
 }
@@ -328,8 +329,7 @@ impl Account {
         };
         findings.count(Invariant::DurableAck, present.count_ones() as usize);
 
-        // An entry that was counted twice has its higher bit set instead.
-        let lost = present & !(held | held >> 1);
+        let lost = present & !held;
         let what = "is gone, although it was written or imported";
         report_first(
             key,
@@ -359,8 +359,13 @@ impl Account {
         );
     }
 
-    fn check_counted_once(&self, key: &Key, held: Entries, request_ids_max: usize, findings: &mut Findings) {
-        let mut doubled = held & DOUBLED;
+    fn check_counted_once(
+        &self,
+        key: &Key,
+        mut doubled: Entries,
+        request_ids_max: usize,
+        findings: &mut Findings,
+    ) {
         for (excused, exemption) in [
             (self.revived_beside_undelete(), Exemption::OldDataKept),
             (
@@ -384,13 +389,13 @@ impl Account {
         );
     }
 
-    /// Returns the bits of [`DOUBLED`] for the deleted entries that both an undelete and a stale disk have
+    /// Returns the deleted entries that both an undelete and a stale disk have
     /// brought back.
     fn revived_beside_undelete(&self) -> Entries {
-        (self.revived | self.revived << 1) & (self.undeleted << 1) & DOUBLED
+        self.revived & self.undeleted
     }
 
-    /// Returns the bits of [`DOUBLED`] for the retried entries whose request IDs a counter may have forgotten
+    /// Returns the retried entries whose request IDs a counter may have forgotten
     /// before the attempts met.
     fn forgotten_retries(&self, request_ids_max: usize) -> Entries {
         let newest_first = (0..entries::ENTRIES_MAX).rev().map(entries::entry);
@@ -398,14 +403,13 @@ impl Account {
             .filter(|entry| self.applied & entry != 0)
             .skip(request_ids_max)
             .sum();
-        (displaced & self.repeated & self.applied_apart) << 1
+        displaced & self.repeated & self.applied_apart
     }
 
     /// `is_current` means that `seen` covers every stored version, and that no write is in doubt.
     fn replace_shown(&mut self, read: &Answer, seen: &VersionVector, is_current: bool) {
         let shown = entries::of(&read.siblings);
-        // An entry that was counted twice has its higher bit set instead.
-        self.claims.present &= !(shown | (shown & DOUBLED) >> 1);
+        self.claims.present &= !shown;
         // A stale context can cover an imported entry that its read does not return.
         if !seen.is_empty() {
             self.claims.present &= !self.imported;
@@ -518,8 +522,7 @@ fn report_first(
     findings: &mut Findings,
 ) {
     if wrong != 0 {
-        // Each entry takes two bits, so that a counter can show that it was counted twice.
-        let entry = (wrong.trailing_zeros() / 2) as u8;
+        let entry = wrong.trailing_zeros() as u8;
         let facts = Violation::of(kind).key(key).entry(entry).detail(what);
         findings.add(invariant, facts, || {
             format!("at the end, entry {entry} of {key} {what}")

@@ -12,7 +12,7 @@ use cartwheel_core::version::{Policy, Siblings, Version};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
@@ -28,7 +28,7 @@ impl UndoOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
         let clock = &scenario.clock;
         let is_exact = clock.offset_max.is_zero() && clock.tick.is_zero() && clock.drift_max_ppm == 0;
-        let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });
+        let jumps = |fault: &Fault| matches!(fault.kind, FaultKind::ClockJump { .. });
         let may_jump = scenario.nemesis.is_some_and(|nemesis| nemesis.clock_jump > 0);
         Self {
             has_exact_clocks: is_exact && !may_jump && !scenario.all_faults().any(jumps),

@@ -8,7 +8,7 @@ use crate::report::Feature;
 use crate::run::Simulator;
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::{DiskDamage, Fault, Trait};
+use crate::scenario::faults::{DiskDamage, Fault, FaultKind, Trait};
 use crate::streams::Draws;
 use crate::util::node_index::NodeIndex;
 use crate::world::disk::errors::ErrorRate;
@@ -29,29 +29,27 @@ impl Simulator<'_> {
             origin: Some(origin),
         };
 
-        match *fault {
-            Fault::ReadErrors { lasts, one_in, .. } => errors.reads = rate(lasts, one_in),
-            Fault::WriteErrors { lasts, one_in, .. } => errors.writes = rate(lasts, one_in),
-            Fault::SyncErrors { lasts, one_in, .. } => errors.syncs = rate(lasts, one_in),
-            Fault::DiskFull { lasts, .. } => {
-                errors.writes = rate(lasts, 1);
+        match fault.kind {
+            FaultKind::ReadErrors { one_in } => errors.reads = rate(fault.lasts, one_in),
+            FaultKind::WriteErrors { one_in } => errors.writes = rate(fault.lasts, one_in),
+            FaultKind::SyncErrors { one_in } => errors.syncs = rate(fault.lasts, one_in),
+            FaultKind::DiskFull => {
+                errors.writes = rate(fault.lasts, 1);
                 self.nodes[node].disk.log.set_full(true);
                 self.meter.count(Counter::FullDisks);
                 self.queue
-                    .schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
+                    .schedule(fault.lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
             }
-            Fault::LyingSync { lasts, .. } => {
+            FaultKind::LyingSync => {
                 self.meter.count(Counter::LyingSyncs);
                 self.nodes[node].disk.set_lying(true);
                 self.queue
-                    .schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
+                    .schedule(fault.lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
             }
-            Fault::WipeDisk { lasts, .. } => self.wipe_disk(node, lasts),
-            Fault::RestoreDisk { lasts, back, .. } => self.restore_disk(node, lasts, back, 0),
-            Fault::StartCopy {
-                lasts, back, starts, ..
-            } => self.restore_disk(node, lasts, back, starts),
-            Fault::DamageDisk { lasts, what, .. } => self.damage_disk(node, lasts, what),
+            FaultKind::WipeDisk => self.wipe_disk(node, fault.lasts),
+            FaultKind::RestoreDisk { back } => self.restore_disk(node, fault.lasts, back, 0),
+            FaultKind::StartCopy { back, starts } => self.restore_disk(node, fault.lasts, back, starts),
+            FaultKind::DamageDisk { what } => self.damage_disk(node, fault.lasts, what),
             _ => unreachable!("{} is not a disk fault", fault.name()),
         }
 
@@ -250,11 +248,11 @@ impl Simulator<'_> {
 
 /// Returns the age of the snapshot that `fault` needs, or 0 if it needs none.
 fn snapshot_age_ns(fault: &Fault) -> u64 {
-    match fault {
-        Fault::RestoreDisk { back, .. }
-        | Fault::StartCopy { back, .. }
-        | Fault::CopyBeside { back, .. }
-        | Fault::RestoreCluster { back, .. } => back.ns(),
+    match &fault.kind {
+        FaultKind::RestoreDisk { back }
+        | FaultKind::StartCopy { back, .. }
+        | FaultKind::CopyBeside { back }
+        | FaultKind::RestoreCluster { back, .. } => back.ns(),
         _ => 0,
     }
 }

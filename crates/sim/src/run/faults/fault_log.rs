@@ -8,9 +8,8 @@ use crate::report::timeline::FaultPeriod;
 use crate::report::{MissedFault, UnusedKind};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::nemesis::FaultKind;
+use crate::scenario::nemesis::RandomFault;
 use crate::trace::describe;
-use crate::trace::fault_name::fault_name;
 use crate::world::event_queue::Origin;
 
 /// Whether a fault took effect, with the reason if it did not.
@@ -35,7 +34,7 @@ enum Source {
     /// A fault in the `then` of a listed `after` fault whose trigger has fired.
     Aimed(Fault),
     /// All of the nemesis's faults of one kind, with the kind's name.
-    Drawn(FaultKind, &'static str),
+    Drawn(RandomFault, &'static str),
 }
 
 const TOO_LATE: Strike = Err("it was due after all faults had ended");
@@ -78,7 +77,7 @@ impl FaultLog {
                 .get(origin.0)
                 .is_none_or(|entry| entry.strike.is_ok())
             {
-                periods.push(period(*at_ns, fault.lasts_ns().unwrap_or(0), fault_name(fault)));
+                periods.push(period(*at_ns, fault.lasts_ns().unwrap_or(0), fault.clause()));
             }
         }
         for fault in scenario.standing_faults() {
@@ -95,7 +94,7 @@ impl FaultLog {
 
     /// Returns the origin for a nemesis fault. A kind without a weight can still be generated as a follow-up
     /// fault, but has no entry in the log.
-    pub fn drawn(&self, kind: FaultKind) -> Origin {
+    pub fn drawn(&self, kind: RandomFault) -> Origin {
         let is_of_kind = |entry: &Entry| matches!(entry.source, Source::Drawn(other, _) if other == kind);
         Origin(self.entries.iter().position(is_of_kind).unwrap_or(usize::MAX))
     }
@@ -149,7 +148,7 @@ impl Entry {
         let reason = self.strike.err()?;
         let (subject, of_nemesis) = match &self.source {
             Source::Listed(fault) => (
-                format!("the fault at {} ({})", fault.at(), describe::fault(fault)),
+                format!("the fault at {} ({})", fault.at, describe::fault(fault)),
                 None,
             ),
             Source::Aimed(fault) => (

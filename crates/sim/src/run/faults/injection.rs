@@ -8,7 +8,7 @@ use super::target::{FaultTarget, Stop};
 use super::{Census, Faults, NO_SUCH_NODE};
 use crate::run::Simulator;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::util::node_index::NodeIndex;
 use crate::world::disk::Disk;
 use crate::world::disk::errors::DiskErrors;
@@ -63,7 +63,7 @@ impl Simulator<'_> {
     }
 
     pub fn inject(&mut self, origin: Origin, fault: &Fault) {
-        if !matches!(fault, Fault::After { .. }) {
+        if !matches!(fault.kind, FaultKind::After { .. }) {
             self.faults.log.on_injected(origin, self.queue.now(), fault);
             self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
             self.oracle
@@ -81,7 +81,7 @@ impl Simulator<'_> {
         let key_wipes = self.meter.count_of(Counter::KeyWipes) - key_wipes_before;
 
         // The crash of a `Crash` is the fault itself. Other faults crash nodes as a side effect.
-        let own_crashes = u64::from(matches!(fault, Fault::Crash { .. }));
+        let own_crashes = u64::from(matches!(fault.kind, FaultKind::Crash));
         self.count_parts_of_fault(Counter::Crashes, crashes.saturating_sub(own_crashes));
         // Only `WipeKey` wipes keys, so the first wipe is always the fault itself.
         self.count_parts_of_fault(Counter::KeyWipes, key_wipes.saturating_sub(1));
@@ -97,45 +97,41 @@ impl Simulator<'_> {
 
     /// Applies `fault`, and logs whether it took effect. The arms that return early do their own logging.
     fn apply_fault(&mut self, origin: Origin, fault: &Fault) {
-        let strike = match fault {
-            Fault::Join { .. }
-            | Fault::Leave { .. }
-            | Fault::Replace { .. }
-            | Fault::Remove { .. }
-            | Fault::Reshare { .. } => self.request_membership_change(origin, fault),
-            Fault::RaiseN { .. } | Fault::Cancel { .. } => {
+        let strike = match &fault.kind {
+            FaultKind::Join
+            | FaultKind::Leave
+            | FaultKind::Replace { .. }
+            | FaultKind::Remove
+            | FaultKind::Reshare { .. } => self.request_membership_change(origin, fault),
+            FaultKind::RaiseN { .. } | FaultKind::Cancel { .. } => {
                 self.operator.request_plan_change(&mut self.queue, origin, fault)
             }
-            Fault::SetProps { .. }
-            | Fault::SetQuorums { .. }
-            | Fault::ResetProps { .. }
-            | Fault::SetType { .. } => {
+            FaultKind::SetProps { .. }
+            | FaultKind::SetQuorums { .. }
+            | FaultKind::ResetProps { .. }
+            | FaultKind::SetType { .. } => {
                 self.request_setting(origin, fault);
                 return;
             }
-            Fault::After {
-                event, node, then, ..
-            } => {
+            FaultKind::After { event, node, then } => {
                 self.faults.aim(&mut self.queue, origin, *event, *node, then);
                 return;
             }
-            Fault::Partition { .. }
-            | Fault::PartialPartition { .. }
-            | Fault::DropAcks { .. }
-            | Fault::LateLink { .. }
-            | Fault::NarrowLink { .. }
-            | Fault::SlowNode { .. }
-            | Fault::OneWay { .. }
-            | Fault::PowerCut { .. } => self.inject_common_fault(fault),
-            Fault::CrashLoop { .. } | Fault::Flapping { .. } | Fault::RollingRestart { .. } => {
+            FaultKind::Partition { .. }
+            | FaultKind::PartialPartition { .. }
+            | FaultKind::DropAcks { .. }
+            | FaultKind::LateLink { .. }
+            | FaultKind::NarrowLink { .. }
+            | FaultKind::SlowNode { .. }
+            | FaultKind::OneWay { .. }
+            | FaultKind::PowerCut => self.inject_common_fault(fault),
+            FaultKind::CrashLoop { .. } | FaultKind::Flapping { .. } | FaultKind::RollingRestart { .. } => {
                 self.inject_repeatedly(origin, fault);
                 return;
             }
-            Fault::RestoreCluster {
-                lasts, back, empty, ..
-            } => self.restore_cluster(*lasts, *back, empty),
-            Fault::CopyStopped { lasts, nodes, .. } => self.copy_stopped(*lasts, nodes),
-            Fault::RollBack { lasts, nodes, .. } => self.roll_back(*lasts, nodes),
+            FaultKind::RestoreCluster { back, empty } => self.restore_cluster(fault.lasts, *back, empty),
+            FaultKind::CopyStopped { nodes } => self.copy_stopped(fault.lasts, nodes),
+            FaultKind::RollBack { nodes } => self.roll_back(fault.lasts, nodes),
             _ => self.inject_node_fault(origin, fault),
         };
 
@@ -153,37 +149,37 @@ impl Simulator<'_> {
             return NO_SUCH_NODE;
         }
 
-        match *fault {
-            Fault::Crash { .. } | Fault::Kill { .. } | Fault::Pause { .. } | Fault::DiskStall { .. } => {
+        match fault.kind {
+            FaultKind::Crash | FaultKind::Kill | FaultKind::Pause | FaultKind::DiskStall { .. } => {
                 self.inject_common_fault(fault)
             }
-            Fault::Restart { .. } => {
+            FaultKind::Restart => {
                 self.check_stop(node)?;
                 self.inject_common_fault(fault)
             }
-            Fault::Suspend { lasts, .. } => {
-                let paused_ns = self.pause(node, lasts)?;
+            FaultKind::Suspend => {
+                let paused_ns = self.pause(node, fault.lasts)?;
                 self.nodes[node].clock.suspended_ns += paused_ns;
                 self.meter.count(Counter::Suspends);
                 Ok(())
             }
-            Fault::ClockJump { by_ms: 0, .. } => Err("the clock jumped by 0 ms"),
-            Fault::ClockJump { by_ms, .. } => {
+            FaultKind::ClockJump { by_ms: 0 } => Err("the clock jumped by 0 ms"),
+            FaultKind::ClockJump { by_ms } => {
                 self.nodes[node].clock.jump(by_ms * 1_000);
                 self.meter.count(Counter::ClockJumps);
                 Ok(())
             }
-            Fault::CopyBeside { lasts, back, .. } => {
+            FaultKind::CopyBeside { back } => {
                 self.faults
                     .copy_processes
-                    .start(&mut self.queue, &self.nodes, node, lasts, back)?;
+                    .start(&mut self.queue, &self.nodes, node, fault.lasts, back)?;
                 self.meter.count(Counter::CopiesBeside);
                 Ok(())
             }
-            Fault::WipeKey { ref carts, .. } => {
+            FaultKind::WipeKey { ref carts } => {
                 self.lose_records(node, carts, Disk::wipe_key, Counter::KeyWipes)
             }
-            Fault::CorruptRecord { ref carts, .. } => {
+            FaultKind::CorruptRecord { ref carts } => {
                 self.lose_records(node, carts, Disk::damage_key, Counter::CorruptRecords)
             }
             _ => self.inject_disk_fault(origin, node, fault),

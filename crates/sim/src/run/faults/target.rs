@@ -4,7 +4,7 @@ use super::fault_log::Strike;
 use super::{Faults, NO_SUCH_NODE, NODE_IS_DOWN};
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::util::node_index::NodeIndex;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::event_queue::Origin;
@@ -45,25 +45,26 @@ pub(crate) trait FaultTarget {
     /// Injects a fault that both designs support, except those handled by [`Self::inject_repeatedly`].
     fn inject_common_fault(&mut self, fault: &Fault) -> Strike {
         let index = NodeIndex::from_number;
-        match *fault {
-            Fault::Crash { lasts, node, .. } => self.crash(index(node), lasts),
-            Fault::Kill { lasts, node, .. } => self.take_down(index(node), Stop::Kill, lasts),
-            Fault::Restart { lasts, node, .. } => self.take_down(index(node), Stop::Clean, lasts),
-            Fault::PowerCut { lasts, .. } => {
-                self.crash_all(lasts)?;
+        match fault.kind {
+            FaultKind::Crash => self.crash(index(fault.target()), fault.lasts),
+            FaultKind::Kill => self.take_down(index(fault.target()), Stop::Kill, fault.lasts),
+            FaultKind::Restart => self.take_down(index(fault.target()), Stop::Clean, fault.lasts),
+            FaultKind::PowerCut => {
+                self.crash_all(fault.lasts)?;
                 self.count(Counter::PowerCuts);
                 Ok(())
             }
-            Fault::Pause { lasts, node, .. } => {
-                self.pause(index(node), lasts)?;
+            FaultKind::Pause => {
+                self.pause(index(fault.target()), fault.lasts)?;
                 self.count(Counter::Pauses);
                 Ok(())
             }
-            Fault::DiskStall {
-                lasts, node, what, ..
-            } => {
-                let until_ns = self.now_ns().saturating_add(lasts.ns()).min(self.faults_end_ns());
-                self.disk_errors(index(node)).stall(what, until_ns);
+            FaultKind::DiskStall { what } => {
+                let until_ns = self
+                    .now_ns()
+                    .saturating_add(fault.lasts.ns())
+                    .min(self.faults_end_ns());
+                self.disk_errors(index(fault.target())).stall(what, until_ns);
                 self.count(Counter::DiskStalls);
                 Ok(())
             }
@@ -80,26 +81,27 @@ pub(crate) trait FaultTarget {
     fn inject_repeatedly(&mut self, origin: Origin, fault: &Fault) {
         let members = self.existing_nodes();
         let now_ns = self.now_ns();
-        match *fault {
-            Fault::CrashLoop { node, .. } if !self.exists(NodeIndex::from_number(node)) => {
+        match fault.kind {
+            FaultKind::CrashLoop { .. } if !self.exists(NodeIndex::from_number(fault.target())) => {
                 self.faults().log.note(origin, NO_SUCH_NODE);
                 return;
             }
-            Fault::CrashLoop { lasts, node, .. } => {
+            FaultKind::CrashLoop { .. } => {
                 self.count(Counter::CrashLoops);
-                self.downtime(NodeIndex::from_number(node)).crash_loop_until_ns = now_ns + lasts.ns();
+                self.downtime(NodeIndex::from_number(fault.target()))
+                    .crash_loop_until_ns = now_ns + fault.lasts.ns();
             }
-            Fault::Flapping { .. } => self.count(Counter::Flappings),
-            Fault::RollingRestart { lasts, every, .. } => {
+            FaultKind::Flapping { .. } => self.count(Counter::Flappings),
+            FaultKind::RollingRestart { every } => {
                 self.count(Counter::RollingRestarts);
                 self.faults().rolling_restart_until_ns =
-                    now_ns + members.len() as u64 * every.ns() + lasts.ns();
+                    now_ns + members.len() as u64 * every.ns() + fault.lasts.ns();
             }
             _ => {}
         }
 
         for part in fault.repetitions(members.into_iter().map(NodeIndex::number)) {
-            self.schedule_part(part.at().ns(), origin, part.struck_at(Span::default()));
+            self.schedule_part(part.at.ns(), origin, part.struck_at(Span::default()));
         }
     }
 

@@ -123,7 +123,7 @@ impl Faults {
 
         for fault in then {
             let part = self.log.part(origin, &fault);
-            let delay_ns = fault.at().ns();
+            let delay_ns = fault.at.ns();
             self.healing.note_possible_loss(queue.now(), &fault, delay_ns);
             queue.schedule_at(
                 queue.now().saturating_add(delay_ns),

@@ -6,7 +6,7 @@ use crate::run::faults::Faults;
 use crate::run::faults::fault_log::FaultLog;
 use crate::run::faults::target::{FaultTarget, Stop};
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::util::node_index::NodeIndex;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::event_queue::Origin;
@@ -17,7 +17,7 @@ impl Run<'_> {
     pub(super) fn schedule_faults(&mut self) {
         for (index, fault) in self.scenario.fault.iter().enumerate() {
             self.queue.push(
-                fault.at().ns(),
+                fault.at.ns(),
                 Event::Fault(FaultLog::listed(index), fault.clone()),
             );
         }
@@ -51,8 +51,8 @@ impl Run<'_> {
         if self.have_faults_ended {
             return;
         }
-        match fault {
-            Fault::CrashLoop { .. } | Fault::Flapping { .. } | Fault::RollingRestart { .. } => {
+        match &fault.kind {
+            FaultKind::CrashLoop { .. } | FaultKind::Flapping { .. } | FaultKind::RollingRestart { .. } => {
                 self.inject_repeatedly(origin, fault);
             }
             _ => {

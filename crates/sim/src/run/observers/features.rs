@@ -9,7 +9,7 @@ use cartwheel_core::version::{Policy, Value};
 use cartwheel_core::{ClientOp, ClientRequest, Key, Status};
 
 use crate::report::{Feature, FeaturePairs};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::util::node_index::NodeIndex;
 use crate::world::nodes::Nodes;
 
@@ -108,28 +108,30 @@ impl Features {
 
     /// Records a fault that has taken effect.
     pub fn on_fault(&mut self, now_ns: u64, fault: &Fault) {
-        match *fault {
-            Fault::Pause { lasts, .. } | Fault::Suspend { lasts, .. } => {
-                self.note_until(Feature::Pause, now_ns.saturating_add(lasts.ns()));
+        match fault.kind {
+            FaultKind::Pause | FaultKind::Suspend => {
+                self.note_until(Feature::Pause, now_ns.saturating_add(fault.lasts.ns()));
             }
-            Fault::Partition { lasts, .. }
-            | Fault::PartialPartition { lasts, .. }
-            | Fault::OneWay { lasts, .. }
-            | Fault::DropAcks { lasts, .. }
-            | Fault::LateLink { lasts, .. }
-            | Fault::NarrowLink { lasts, .. } => {
-                self.note_until(Feature::BadLink, now_ns.saturating_add(lasts.ns()));
+            FaultKind::Partition { .. }
+            | FaultKind::PartialPartition { .. }
+            | FaultKind::OneWay { .. }
+            | FaultKind::DropAcks { .. }
+            | FaultKind::LateLink { .. }
+            | FaultKind::NarrowLink { .. } => {
+                self.note_until(Feature::BadLink, now_ns.saturating_add(fault.lasts.ns()));
             }
-            Fault::ReadErrors { lasts, .. }
-            | Fault::WriteErrors { lasts, .. }
-            | Fault::SyncErrors { lasts, .. }
-            | Fault::DiskFull { lasts, .. } => {
-                self.note_until(Feature::DiskErrors, now_ns.saturating_add(lasts.ns()));
+            FaultKind::ReadErrors { .. }
+            | FaultKind::WriteErrors { .. }
+            | FaultKind::SyncErrors { .. }
+            | FaultKind::DiskFull => {
+                self.note_until(Feature::DiskErrors, now_ns.saturating_add(fault.lasts.ns()));
             }
-            Fault::ClockJump { .. } => self.note_until(Feature::WrongClock, u64::MAX),
-            Fault::CorruptRecord { .. } => self.note(Feature::Damage),
-            Fault::DamageDisk { node, .. } => self.note_disk(NodeIndex::from_number(node), Feature::Damage),
-            Fault::WipeDisk { node, .. } => self.note_disk(NodeIndex::from_number(node), Feature::LostDisk),
+            FaultKind::ClockJump { .. } => self.note_until(Feature::WrongClock, u64::MAX),
+            FaultKind::CorruptRecord { .. } => self.note(Feature::Damage),
+            FaultKind::DamageDisk { .. } => {
+                self.note_disk(NodeIndex::from_number(fault.target()), Feature::Damage);
+            }
+            FaultKind::WipeDisk => self.note_disk(NodeIndex::from_number(fault.target()), Feature::LostDisk),
             _ => {}
         }
     }

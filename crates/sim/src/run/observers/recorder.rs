@@ -27,7 +27,6 @@ use crate::scenario::KindSpec;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::trace::describe::{self, Operations};
-use crate::trace::fault_name::fault_name;
 use crate::trace::fields::{self, Field};
 use crate::trace::record_change::{Occasion, RecordChange};
 use crate::trace::recording::{
@@ -373,7 +372,7 @@ impl Recorder {
         let nodes = fault.nodes();
         let until_ns = at_ns.saturating_add(lasts);
         self.recording.faults.push(FaultTrace {
-            name: fault_name(fault),
+            name: fault.clause(),
             text: text.clone(),
             at_ns,
             until_ns,

@@ -11,7 +11,7 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 use super::{Command, Console, Operator, RETRY_NS};
 use crate::run::faults::fault_log::Strike;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::FaultKind;
 use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{Event, EventQueue, Origin};
@@ -278,8 +278,9 @@ fn is_unused_spare(scenario: &ScenarioFile, nodes: &Nodes, node: NodeIndex) -> b
 }
 
 fn is_to_join(scenario: &ScenarioFile, node: NodeIndex) -> bool {
-    scenario.all_faults().any(|fault| match *fault {
-        Fault::Join { node: new, .. } | Fault::Replace { with: new, .. } => new == node.number(),
+    scenario.all_faults().any(|fault| match fault.kind {
+        FaultKind::Join => fault.target() == node.number(),
+        FaultKind::Replace { with } => with == node.number(),
         _ => false,
     })
 }

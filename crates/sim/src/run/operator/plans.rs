@@ -8,7 +8,7 @@ use super::{Command, Console, Operator, RETRY_NS};
 use crate::report::Feature;
 use crate::run::faults::fault_log::Strike;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nodes::Nodes;
@@ -70,8 +70,8 @@ impl PlanTask {
 impl Operator {
     /// Adds the task that `fault` describes. Always returns the reason to report if it never succeeds.
     pub fn request_plan_change(&mut self, queue: &mut EventQueue, origin: Origin, fault: &Fault) -> Strike {
-        let (op, reason) = match fault {
-            Fault::RaiseN { n, .. } => (
+        let (op, reason) = match &fault.kind {
+            FaultKind::RaiseN { n } => (
                 AdminOp::StageN { n: *n },
                 "the cluster never accepted the higher N",
             ),

@@ -8,7 +8,7 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Key};
 use super::{Command, Console, Operator, RETRY_NS};
 use crate::report::Feature;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{QuorumSpec, TypeStep};
 use crate::util::node_index::NodeIndex;
@@ -169,15 +169,13 @@ fn may_have_state(nodes: &Nodes, is_wanted: impl Fn(&Cluster) -> bool) -> bool {
 
 /// Returns the node that `fault` specifies, and the request to send to it.
 pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, AdminOp)> {
-    let (node, op) = match *fault {
-        Fault::SetProps {
-            node,
+    let op = match fault.kind {
+        FaultKind::SetProps {
             bucket,
             n_val,
             node_confirms,
             allow_mult,
             last_write_wins,
-            ..
         } => {
             let props = Props {
                 n_val,
@@ -186,10 +184,9 @@ pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, 
                 last_write_wins,
                 ..Props::default()
             };
-            (node, set_props_op(scenario, bucket, props))
+            set_props_op(scenario, bucket, props)
         }
-        Fault::SetQuorums {
-            node,
+        FaultKind::SetQuorums {
             bucket,
             r,
             w,
@@ -198,7 +195,6 @@ pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, 
             dw,
             notfound_ok,
             basic_quorum,
-            ..
         } => {
             let [r, w, pr, pw, dw] = [r, w, pr, pw, dw].map(|quorum| quorum.map(|QuorumSpec(quorum)| quorum));
             let props = Props {
@@ -211,22 +207,20 @@ pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, 
                 basic_quorum,
                 ..Props::default()
             };
-            (node, set_props_op(scenario, bucket, props))
+            set_props_op(scenario, bucket, props)
         }
-        Fault::ResetProps { node, bucket, .. } => {
+        FaultKind::ResetProps { bucket } => {
             let bucket = bucket_of(scenario, bucket);
-            (node, AdminOp::ResetProps { bucket })
+            AdminOp::ResetProps { bucket }
         }
-        Fault::SetType {
-            node,
+        FaultKind::SetType {
             ref name,
             step,
             node_confirms,
-            ..
-        } => (node, type_op(name, step, node_confirms)),
+        } => type_op(name, step, node_confirms),
         _ => return None,
     };
-    Some((NodeIndex::from_number(node), op))
+    Some((NodeIndex::from_number(fault.target()), op))
 }
 
 pub fn bucket_of(scenario: &ScenarioFile, number: u32) -> Bucket {

@@ -1,5 +1,4 @@
-//! What each kind of fault does. The match is exhaustive, so the budget, the oracles and the explanations cannot
-//! overlook a new one.
+//! What several kinds of fault have in common, for the budget, the oracles and the explanations.
 
 use super::Fault;
 
@@ -36,64 +35,11 @@ pub(crate) enum Trait {
 
 impl Fault {
     pub(crate) fn has(&self, wanted: Trait) -> bool {
-        self.traits().contains(&wanted)
+        self.kind.traits().contains(&wanted)
     }
 
     /// Returns whether an operator sends a request to the cluster.
     pub(crate) fn is_request(&self) -> bool {
         self.has(Trait::ChangesMembers) || self.has(Trait::SetsProps) || self.has(Trait::SetsType)
-    }
-
-    const fn traits(&self) -> &'static [Trait] {
-        use Trait::{
-            BringsOldData, ChangesMembers, DestroysNodes, FailsAtRandom, FailsSyncs, ForcesRecovery,
-            LosesData, Pauses, RollsBack, SetsProps, SetsType, StopsCluster, StopsNodes,
-        };
-
-        match self {
-            Self::Crash { .. } | Self::Kill { .. } | Self::Restart { .. } | Self::CopyStopped { .. } => {
-                &[StopsNodes]
-            }
-            Self::PowerCut { .. } => &[StopsCluster],
-            Self::Pause { .. } | Self::Suspend { .. } => &[Pauses],
-
-            Self::WipeDisk { .. } => &[StopsNodes, LosesData, ForcesRecovery],
-            Self::RestoreDisk { .. } | Self::StartCopy { .. } | Self::DamageDisk { .. } => {
-                &[StopsNodes, LosesData, ForcesRecovery, BringsOldData]
-            }
-            Self::RollBack { .. } => &[StopsNodes, LosesData, ForcesRecovery, BringsOldData, RollsBack],
-            Self::RestoreCluster { .. } => &[StopsCluster, LosesData, ForcesRecovery, RollsBack],
-            Self::LyingSync { .. } => &[LosesData, ForcesRecovery, BringsOldData],
-            Self::CopyBeside { .. } => &[LosesData, BringsOldData],
-            Self::WipeKey { .. } | Self::CorruptRecord { .. } => &[LosesData],
-
-            Self::SyncErrors { .. } => &[FailsSyncs, FailsAtRandom],
-            Self::DiskFull { .. } => &[FailsSyncs],
-            Self::ReadErrors { .. } | Self::WriteErrors { .. } => &[FailsAtRandom],
-
-            Self::Join { .. } | Self::Leave { .. } | Self::Reshare { .. } | Self::RaiseN { .. } => {
-                &[ChangesMembers]
-            }
-            Self::Remove { .. } | Self::Replace { .. } | Self::Cancel { .. } => {
-                &[ChangesMembers, DestroysNodes, LosesData]
-            }
-            Self::SetProps { .. } | Self::SetQuorums { .. } | Self::ResetProps { .. } => &[SetsProps],
-            Self::SetType { .. } => &[SetsType],
-
-            // These only delay or drop work, or are made of other faults, which have the traits.
-            Self::Partition { .. }
-            | Self::OneWay { .. }
-            | Self::PartialPartition { .. }
-            | Self::DropAcks { .. }
-            | Self::SlowNode { .. }
-            | Self::LateLink { .. }
-            | Self::NarrowLink { .. }
-            | Self::DiskStall { .. }
-            | Self::ClockJump { .. }
-            | Self::CrashLoop { .. }
-            | Self::Flapping { .. }
-            | Self::RollingRestart { .. }
-            | Self::After { .. } => &[],
-        }
     }
 }

@@ -67,7 +67,7 @@ fn start_late(search: &mut Search<'_>) {
         let mut candidate = search.best.clone();
         candidate.app_visit.drain(..first);
         let start = candidate.app_visit[0].at;
-        candidate.fault.retain(|fault| fault.at() >= start);
+        candidate.fault.retain(|fault| fault.at >= start);
         if search.try_two_seeds(&candidate) {
             return;
         }
@@ -99,7 +99,7 @@ fn try_prefix(search: &mut Search<'_>, count: usize) -> bool {
         ..search.best.clone()
     };
     candidate.app_visit.truncate(count);
-    candidate.fault.retain(|fault| fault.at() < end);
+    candidate.fault.retain(|fault| fault.at < end);
     search.try_two_seeds(&candidate)
 }
 

@@ -194,7 +194,7 @@ fn without_node(scenario: &ScenarioFile, removed: u32) -> Option<ScenarioFile> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::faults::Fault;
+    use crate::scenario::faults::{Fault, FaultKind};
     use crate::scenario::{ClusterSpec, Span};
 
     #[test]
@@ -210,11 +210,7 @@ mod tests {
             let before = preference_list(&scenario, key).unwrap();
             scenario.fault = before
                 .iter()
-                .map(|node| Fault::Crash {
-                    at,
-                    lasts,
-                    node: *node,
-                })
+                .map(|node| Fault::new(at, lasts, *node, FaultKind::Crash))
                 .collect();
             let smaller = |surplus| with_nodes(&scenario, 5, 8, key, surplus).unwrap();
             let after = preference_list(&smaller(SurplusNodes::Dropped), key).unwrap();

@@ -9,7 +9,7 @@ use super::nodes::{SurplusNodes, reduce_nodes_at_once, remove_nodes, with_nodes}
 use super::settings::remove_settings;
 use super::{Search, Size};
 use crate::report::failure::Failure;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Span, VisitAction, VisitSpec};
 use crate::streams::Streams;
@@ -92,10 +92,10 @@ fn keep_last_visits(
 
     // A clock stays wrong after its jump.
     let still_acts =
-        |fault: &Fault| matches!(fault, Fault::ClockJump { .. }) || end_ns(fault) + WAIT_NS >= first;
+        |fault: &Fault| matches!(fault.kind, FaultKind::ClockJump { .. }) || end_ns(fault) + WAIT_NS >= first;
     candidate
         .fault
-        .retain(|fault| fault.at().ns() <= failure_ns && still_acts(fault));
+        .retain(|fault| fault.at.ns() <= failure_ns && still_acts(fault));
 
     candidate.duration = candidate.duration.min(Span::from_ns(failure_ns + WAIT_NS));
     let begin_ns = event_times(&candidate).min()?.ns().saturating_sub(WAIT_NS);
@@ -156,7 +156,7 @@ fn end_at_failure(search: &mut Search<'_>) {
         let end = Span::from_ns(too_early.midpoint(late_enough));
         let mut candidate = search.best.clone();
         candidate.visit.retain(|visit| visit.at < end);
-        candidate.fault.retain(|fault| fault.at() < end);
+        candidate.fault.retain(|fault| fault.at < end);
         candidate.duration = end;
 
         if !candidate.visit.is_empty() && search.try_two_seeds(&candidate) {
@@ -268,7 +268,7 @@ fn merged(scenario: &ScenarioFile, kept: usize, removed: usize) -> Option<Scenar
         return None;
     }
 
-    let from = one.at().min(other.at());
+    let from = one.at.min(other.at);
     let until = end_ns(one).max(end_ns(other));
     let mut fault = one.clone().struck_at(from);
     *fault.lasts_mut()? = Span::from_ns(until - from.ns());
@@ -279,7 +279,7 @@ fn merged(scenario: &ScenarioFile, kept: usize, removed: usize) -> Option<Scenar
 }
 
 fn end_ns(fault: &Fault) -> u64 {
-    fault.at().ns() + fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns())
+    fault.at.ns() + fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns())
 }
 
 /// Moves all events to earlier times: first by a common factor, then by shortening the wait before the first
@@ -310,7 +310,7 @@ fn event_times(scenario: &ScenarioFile) -> impl Iterator<Item = Span> {
         .iter()
         .map(|visit| visit.at)
         .chain(scenario.app_visit.iter().map(|visit| visit.at));
-    scenario.fault.iter().map(Fault::at).chain(visits)
+    scenario.fault.iter().map(|fault| fault.at).chain(visits)
 }
 
 /// Applies `new_ns` to the duration of the run, and to the start of each visit and fault.
@@ -329,7 +329,7 @@ fn move_times(scenario: &ScenarioFile, new_ns: impl Fn(u64) -> u64) -> ScenarioF
         visit.at = move_to(visit.at);
     }
     for fault in &mut candidate.fault {
-        *fault = fault.clone().struck_at(move_to(fault.at()));
+        *fault = fault.clone().struck_at(move_to(fault.at));
     }
     candidate
 }
@@ -351,8 +351,8 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     }
 
     // Keys are not renumbered, so only those after the last one that a visit or a fault uses can be removed.
-    let wiped = candidate.all_faults().flat_map(|fault| match fault {
-        Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => carts.clone(),
+    let wiped = candidate.all_faults().flat_map(|fault| match &fault.kind {
+        FaultKind::WipeKey { carts } | FaultKind::CorruptRecord { carts } => carts.clone(),
         _ => Vec::new(),
     });
     let last = candidate

@@ -3,7 +3,7 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
 use crate::search::UNLIMITED_LOSSES;
@@ -21,15 +21,17 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.workload.buckets = buckets.min(scenario.workload.keys);
     for bucket in 0..scenario.workload.buckets {
         let n_val = Some(stream.between(1, u64::from(scenario.cluster.n)) as u8);
-        scenario.fault.push(Fault::SetProps {
-            at: Span::from_ms(1),
-            node: 1,
-            bucket,
-            n_val,
-            node_confirms: None,
-            allow_mult: None,
-            last_write_wins: None,
-        });
+        scenario.fault.push(Fault::on(
+            Span::from_ms(1),
+            1,
+            FaultKind::SetProps {
+                bucket,
+                n_val,
+                node_confirms: None,
+                allow_mult: None,
+                last_write_wins: None,
+            },
+        ));
     }
 
     // A node can become a key's home without having its data, which anti-entropy must then copy.
@@ -56,15 +58,17 @@ pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut ScenarioFile) {
     }
 
     if !scenario.cluster.last_write_wins {
-        scenario.fault.push(Fault::SetProps {
-            at: Span::from_ms(1),
-            node: 1,
-            bucket: 0,
-            n_val: None,
-            node_confirms: None,
-            allow_mult: Some(false),
-            last_write_wins: None,
-        });
+        scenario.fault.push(Fault::on(
+            Span::from_ms(1),
+            1,
+            FaultKind::SetProps {
+                bucket: 0,
+                n_val: None,
+                node_confirms: None,
+                allow_mult: Some(false),
+                last_write_wins: None,
+            },
+        ));
         scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
     }
 
@@ -94,7 +98,7 @@ pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut ScenarioFile) {
         let change = draw_change(stream, scenario, at);
         scenario.fault.push(change);
     }
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
 
     if scenario.fault.iter().any(keeps_one_value) {
         scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
@@ -113,11 +117,11 @@ pub(super) fn draw_administrators(stream: &mut Stream, scenario: &mut ScenarioFi
 
 /// Returns whether `fault` makes a bucket keep only one value, and so lose concurrent writes.
 fn keeps_one_value(fault: &Fault) -> bool {
-    let Fault::SetProps {
+    let FaultKind::SetProps {
         allow_mult,
         last_write_wins,
         ..
-    } = fault
+    } = &fault.kind
     else {
         return false;
     };
@@ -129,34 +133,40 @@ fn draw_change(stream: &mut Stream, scenario: &ScenarioFile, at: Span) -> Fault 
     let n = u64::from(scenario.cluster.n);
     let node = stream.between(1, cluster.nodes.into()) as u32;
     let bucket = stream.below(scenario.workload.buckets.into()) as u32;
-    let set = |n_val, allow_mult, last_write_wins| Fault::SetProps {
-        at,
-        node,
-        bucket,
-        n_val,
-        node_confirms: None,
-        allow_mult,
-        last_write_wins,
+    let set = |n_val, allow_mult, last_write_wins| {
+        Fault::on(
+            at,
+            node,
+            FaultKind::SetProps {
+                bucket,
+                n_val,
+                node_confirms: None,
+                allow_mult,
+                last_write_wins,
+            },
+        )
     };
 
     match stream.below(8) {
-        0 => Fault::ResetProps { at, node, bucket },
+        0 => Fault::on(at, node, FaultKind::ResetProps { bucket }),
         1 => set(None, Some(stream.below(2) == 0), None),
         2 => set(None, None, Some(stream.below(2) == 0)),
         // Only anti-entropy copies existing keys when their replica count changes.
         3 | 4 if cluster.anti_entropy => set(Some(stream.between(1, n) as u8), None, None),
-        _ => Fault::SetQuorums {
+        _ => Fault::on(
             at,
             node,
-            bucket,
-            r: draw_quorum(stream, n, 2),
-            w: draw_quorum(stream, n, 2),
-            pr: draw_quorum(stream, n, 4),
-            pw: draw_quorum(stream, n, 4),
-            dw: draw_quorum(stream, n, 4),
-            notfound_ok: pick(stream, &[None, Some(false), Some(true)]),
-            basic_quorum: pick(stream, &[None, Some(false), Some(true)]),
-        },
+            FaultKind::SetQuorums {
+                bucket,
+                r: draw_quorum(stream, n, 2),
+                w: draw_quorum(stream, n, 2),
+                pr: draw_quorum(stream, n, 4),
+                pw: draw_quorum(stream, n, 4),
+                dw: draw_quorum(stream, n, 4),
+                notfound_ok: pick(stream, &[None, Some(false), Some(true)]),
+                basic_quorum: pick(stream, &[None, Some(false), Some(true)]),
+            },
+        ),
     }
 }
 

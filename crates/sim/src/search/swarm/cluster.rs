@@ -3,7 +3,7 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::FaultKind;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, Span, TargetSpec};
 use crate::streams::Stream;
@@ -132,7 +132,7 @@ pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut ScenarioFil
     let rolls_back = scenario
         .fault
         .iter()
-        .any(|fault| matches!(fault, Fault::RollBack { .. }));
+        .any(|fault| matches!(fault.kind, FaultKind::RollBack { .. }));
     if cluster.nodes > 1 || !rolls_back {
         cluster.reap_after = Span::from_ms(stream.between(20, 150));
     }

@@ -4,7 +4,7 @@ use cartwheel_core::Quorum;
 
 use super::pick;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
-use crate::scenario::faults::{DiskDamage, Fault};
+use crate::scenario::faults::{DiskDamage, Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{QuorumSpec, Span};
@@ -26,22 +26,24 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
 
     let mut at_ms = stream.between(1_500, 3_000);
     let side = vec![stream.between(1, nodes.into()) as u32];
-    scenario.fault = vec![Fault::Partition {
-        at: Span::from_ms(at_ms),
-        lasts: Span::from_ms(2_000),
-        side,
-    }];
+    scenario.fault = vec![Fault::lasting(
+        Span::from_ms(at_ms),
+        Span::from_ms(2_000),
+        FaultKind::Partition { side },
+    )];
 
     at_ms += 1_000;
     for turn in 0..nodes + stream.below(4) as u32 {
         let at = Span::from_ms(at_ms);
         let lasts = Span::from_ms(50);
-        scenario.fault.push(Fault::DamageDisk {
+        scenario.fault.push(Fault::new(
             at,
             lasts,
-            node: turn % nodes + 1,
-            what: DiskDamage::Block,
-        });
+            turn % nodes + 1,
+            FaultKind::DamageDisk {
+                what: DiskDamage::Block,
+            },
+        ));
         at_ms += stream.between(60, 600);
     }
 

@@ -2,7 +2,7 @@
 
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Span};
 use crate::streams::Stream;
@@ -103,18 +103,16 @@ fn draw_wrong_clock(stream: &mut Stream, scenario: &mut ScenarioFile) {
     } else {
         stream.between(0, last_ms)
     };
-    scenario.fault.push(Fault::ClockJump {
-        at: Span::from_ms(from_ms),
+    scenario.fault.push(Fault::on(
+        Span::from_ms(from_ms),
         node,
-        by_ms,
-    });
+        FaultKind::ClockJump { by_ms },
+    ));
 
     if stream.below(2) == 0 {
         let at = Span::from_ms(stream.between(from_ms, last_ms));
-        scenario.fault.push(Fault::ClockJump {
-            at,
-            node,
-            by_ms: -by_ms,
-        });
+        scenario
+            .fault
+            .push(Fault::on(at, node, FaultKind::ClockJump { by_ms: -by_ms }));
     }
 }

@@ -6,7 +6,7 @@
 use super::cluster::settle;
 use super::small_limits::is_light;
 use super::{add_within_budget, has_only_random_faults, pick};
-use crate::scenario::faults::{DiskDamage, Fault};
+use crate::scenario::faults::{DiskDamage, Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, Probability, Span};
 use crate::streams::Stream;
@@ -28,22 +28,22 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let mut wrong_clocks = scenario
         .fault
         .iter()
-        .filter(|fault| matches!(fault, Fault::ClockJump { .. }));
+        .filter(|fault| matches!(fault.kind, FaultKind::ClockJump { .. }));
     let any_node = stream.between(1, nodes.into()) as u32;
     let node = wrong_clocks.next().map_or(any_node, |jump| jump.nodes()[0]);
 
     let tenth_ns = scenario.duration.ns() / 10;
     let from_ns = stream.between(tenth_ns / 2, 2 * tenth_ns);
     let until_ns = stream.between(4 * tenth_ns, 6 * tenth_ns);
-    scenario.fault.push(Fault::Partition {
-        at: Span::from_ns(from_ns),
-        lasts: Span::from_ns(until_ns - from_ns),
-        side: vec![node],
-    });
+    scenario.fault.push(Fault::lasting(
+        Span::from_ns(from_ns),
+        Span::from_ns(until_ns - from_ns),
+        FaultKind::Partition { side: vec![node] },
+    ));
     if stream.below(3) == 0 {
         let at = Span::from_ns(stream.between(from_ns, until_ns));
         let lasts = Span::from_ms(20);
-        add_within_budget(scenario, Fault::Restart { at, lasts, node });
+        add_within_budget(scenario, Fault::new(at, lasts, node, FaultKind::Restart));
     }
 
     if !scenario.has_real_defaults() {
@@ -61,14 +61,16 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
 
     // With the rest out of reach, the node that is behind is the only one to ask.
     if stream.below(2) == 0 {
-        let rest = Fault::Partition {
+        let rest = Fault::lasting(
             at,
-            lasts: Span::from_ns(2 * tenth_ns),
-            side: vec![node, other],
-        };
+            Span::from_ns(2 * tenth_ns),
+            FaultKind::Partition {
+                side: vec![node, other],
+            },
+        );
         add_within_budget(scenario, rest);
     }
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
 }
 
 fn slow_down_repairs(stream: &mut Stream, scenario: &mut ScenarioFile) {
@@ -92,49 +94,47 @@ fn draw_event(stream: &mut Stream, scenario: &mut ScenarioFile, at: Span, node: 
 
     let all_keys = (0..scenario.workload.keys).collect();
     let event = match stream.below(15) {
-        0..3 => Fault::WipeDisk { at, lasts, node },
-        3 | 4 => Fault::CorruptRecord {
-            at,
-            node,
-            carts: all_keys,
-        },
-        5 => Fault::DamageDisk {
+        0..3 => Fault::new(at, lasts, node, FaultKind::WipeDisk),
+        3 | 4 => Fault::on(at, node, FaultKind::CorruptRecord { carts: all_keys }),
+        5 => Fault::new(
             at,
             lasts,
             node,
-            what: pick(
-                stream,
-                &[DiskDamage::Block, DiskDamage::Table, DiskDamage::Segment],
-            ),
-        },
-        6 => Fault::RestoreDisk {
+            FaultKind::DamageDisk {
+                what: pick(
+                    stream,
+                    &[DiskDamage::Block, DiskDamage::Table, DiskDamage::Segment],
+                ),
+            },
+        ),
+        6 => Fault::new(
             at,
             lasts,
             node,
-            back: Span::from_ns(stream.below(at.ns())),
-        },
+            FaultKind::RestoreDisk {
+                back: Span::from_ns(stream.below(at.ns())),
+            },
+        ),
         7 => {
             cluster.spares += 1;
             let node = cluster.nodes + cluster.spares;
-            Fault::Join { at, node }
+            Fault::on(at, node, FaultKind::Join)
         }
-        8 => Fault::Leave { at, node },
+        8 => Fault::on(at, node, FaultKind::Leave),
         // Only anti-entropy copies existing keys when their replica count changes.
-        9 if cluster.anti_entropy && has_plain_values => Fault::SetProps {
+        9 if cluster.anti_entropy && has_plain_values => Fault::on(
             at,
             node,
-            bucket: 0,
-            n_val: Some(stream.between(1, cluster.n.into()) as u8),
-            node_confirms: None,
-            allow_mult: None,
-            last_write_wins: None,
-        },
-        10..13 => Fault::WipeKey {
-            at,
-            node,
-            carts: all_keys,
-        },
-        _ => Fault::Crash { at, lasts, node },
+            FaultKind::SetProps {
+                bucket: 0,
+                n_val: Some(stream.between(1, cluster.n.into()) as u8),
+                node_confirms: None,
+                allow_mult: None,
+                last_write_wins: None,
+            },
+        ),
+        10..13 => Fault::on(at, node, FaultKind::WipeKey { carts: all_keys }),
+        _ => Fault::new(at, lasts, node, FaultKind::Crash),
     };
     add_within_budget(scenario, event);
 }

@@ -1,7 +1,7 @@
 //! Listings, and buckets whose replica count rises while they run.
 
 use super::pick;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ListingSpec, Span};
 use crate::streams::Stream;
@@ -21,9 +21,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let n = scenario.cluster.n;
     let mut increases = Vec::new();
     for mut fault in scenario.fault.iter().cloned() {
-        let Fault::SetProps {
+        let Fault {
             at: when,
-            n_val: Some(homes),
+            kind: FaultKind::SetProps {
+                n_val: Some(homes), ..
+            },
             ..
         } = &mut fault
         else {

@@ -2,7 +2,7 @@
 
 use super::pick;
 use super::small_limits::is_light;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::FaultKind;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, KindSpec, RateChange, Routing, SlowDisk, Span};
 use crate::streams::Stream;
@@ -53,8 +53,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
 /// link or a long timeout delay the raise of N.
 pub(super) fn must_raise_n_in_time(scenario: &ScenarioFile) -> bool {
     let faults = &scenario.fault;
-    faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }))
-        && faults.iter().any(|fault| matches!(fault, Fault::RollBack { .. }))
+    faults
+        .iter()
+        .any(|fault| matches!(fault.kind, FaultKind::RaiseN { .. }))
+        && faults
+            .iter()
+            .any(|fault| matches!(fault.kind, FaultKind::RollBack { .. }))
 }
 
 /// Makes a few runs with only random faults several times as long, and their faults too. Nodes then forget

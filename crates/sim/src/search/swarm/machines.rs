@@ -3,7 +3,7 @@
 use super::shapes::write_busily;
 use super::small_limits::is_light;
 use super::{add_within_budget, has_only_random_faults, pick};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClockSpec, DiskSpec, KindSpec, Latency, Span};
 use crate::search::UNLIMITED_LOSSES;
@@ -83,11 +83,13 @@ pub(super) fn draw_ties(stream: &mut Stream, scenario: &mut ScenarioFile) {
     // lies in the last tick.
     let last_tick_ms = scenario.duration.ns() / 1_000_000_000 * 1_000;
     write_busily(scenario, Span::from_ms(last_tick_ms + 900), 24, 60.0);
-    let partition = Fault::Partition {
-        at: Span::from_ms(last_tick_ms + 100),
-        lasts: Span::from_ms(800),
-        side: (1..=scenario.cluster.nodes / 2).collect(),
-    };
+    let partition = Fault::lasting(
+        Span::from_ms(last_tick_ms + 100),
+        Span::from_ms(800),
+        FaultKind::Partition {
+            side: (1..=scenario.cluster.nodes / 2).collect(),
+        },
+    );
     add_within_budget(scenario, partition);
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
 }

@@ -8,7 +8,7 @@ use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
 use super::small_limits::is_light;
 use super::{pick, tenths};
-use crate::scenario::faults::{Fault, Trait, Trigger};
+use crate::scenario::faults::{Fault, FaultKind, Trait, Trigger};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
 use crate::search::UNLIMITED_LOSSES;
@@ -20,11 +20,11 @@ pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scena
     let (node, at_ms) = draw_stale_disk(stream, scenario);
     let at = Span::from_ms(at_ms);
     let alone_ms = stream.between(1_500, 3_500);
-    scenario.fault.push(Fault::Partition {
+    scenario.fault.push(Fault::lasting(
         at,
-        lasts: Span::from_ms(alone_ms),
-        side: vec![node],
-    });
+        Span::from_ms(alone_ms),
+        FaultKind::Partition { side: vec![node] },
+    ));
     set_w(scenario, Span::from_ms(at_ms + 500), node, 1);
 
     for _ in 0..pick(stream, &[0, 0, 1, 2]) {
@@ -34,7 +34,7 @@ pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scena
             .push(draw_stop(stream, at, Span::from_ms(50), node));
     }
 
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
     keep_harmless_faults(scenario);
 }
 
@@ -49,22 +49,20 @@ pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut ScenarioFile)
     let at = Span::from_ms(at_ms - 200 + stream.between(0, 400));
     let lasts = Span::from_ms(200);
     scenario.fault.push(match stream.below(4) {
-        0 => Fault::Remove { at, node },
-        1 => Fault::Replace {
-            at,
-            node,
-            with: nodes + 1,
-        },
-        2 => Fault::WipeDisk { at, lasts, node },
-        _ => Fault::RestoreDisk {
+        0 => Fault::on(at, node, FaultKind::Remove),
+        1 => Fault::on(at, node, FaultKind::Replace { with: nodes + 1 }),
+        2 => Fault::new(at, lasts, node, FaultKind::WipeDisk),
+        _ => Fault::new(
             at,
             lasts,
             node,
-            back: Span::from_ms(1_000),
-        },
+            FaultKind::RestoreDisk {
+                back: Span::from_ms(1_000),
+            },
+        ),
     });
 
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
     scenario.cluster.spares = 1;
     scenario.nemesis = None;
 }
@@ -76,22 +74,19 @@ pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut ScenarioF
     let side = vec![first, first % scenario.cluster.nodes + 1];
     let lasts = Span::from_ms(100);
     let back = Span::from_ms(stream.between(500, 2_400));
-    scenario.fault.push(Fault::RestoreDisk {
-        at,
-        lasts,
-        node: side[1],
-        back,
-    });
+    scenario
+        .fault
+        .push(Fault::new(at, lasts, side[1], FaultKind::RestoreDisk { back }));
 
-    scenario.fault.push(Fault::Partition {
+    scenario.fault.push(Fault::lasting(
         at,
-        lasts: Span::from_ms(stream.between(1_500, 3_500)),
-        side,
-    });
+        Span::from_ms(stream.between(1_500, 3_500)),
+        FaultKind::Partition { side },
+    ));
     set_w(scenario, Span::from_ms(1), 1, 3);
     set_w(scenario, Span::from_ms(at_ms + 500), first, 2);
 
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
     scenario.nemesis = None;
 }
 
@@ -115,16 +110,18 @@ pub(super) fn draw_beside_complete_copy(stream: &mut Stream, scenario: &mut Scen
 
     let lasts = Span::from_ms(100);
     let mut nodes = vec![1, 2];
-    let cut_off_third = |from_ms, for_ms| Fault::Partition {
-        at: Span::from_ms(from_ms),
-        lasts: Span::from_ms(for_ms),
-        side: vec![3],
+    let cut_off_third = |from_ms, for_ms| {
+        Fault::lasting(
+            Span::from_ms(from_ms),
+            Span::from_ms(for_ms),
+            FaultKind::Partition { side: vec![3] },
+        )
     };
-    scenario.fault.push(Fault::CopyStopped {
-        at: Span::from_ms(2_000),
+    scenario.fault.push(Fault::lasting(
+        Span::from_ms(2_000),
         lasts,
-        nodes: nodes.clone(),
-    });
+        FaultKind::CopyStopped { nodes: nodes.clone() },
+    ));
     if stream.below(2) == 0 {
         scenario.fault.push(cut_off_third(1_200, 1_000));
     }
@@ -135,7 +132,7 @@ pub(super) fn draw_beside_complete_copy(stream: &mut Stream, scenario: &mut Scen
     let at = Span::from_ms(at_ms);
     if stream.below(3) == 0 {
         nodes.pop();
-        scenario.fault.push(Fault::WipeDisk { at, lasts, node: 2 });
+        scenario.fault.push(Fault::new(at, lasts, 2, FaultKind::WipeDisk));
     } else if stream.below(2) == 0 {
         scenario
             .fault
@@ -145,9 +142,11 @@ pub(super) fn draw_beside_complete_copy(stream: &mut Stream, scenario: &mut Scen
             scenario.fault.push(draw_stop(stream, at, lasts, 1));
         }
     }
-    scenario.fault.push(Fault::RollBack { at, lasts, nodes });
+    scenario
+        .fault
+        .push(Fault::lasting(at, lasts, FaultKind::RollBack { nodes }));
 
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(at_ms + 3_000);
 }
@@ -155,9 +154,19 @@ pub(super) fn draw_beside_complete_copy(stream: &mut Stream, scenario: &mut Scen
 /// A node leaves the cluster after its disk was copied, and later accepts unreplicated writes on that copy.
 pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut ScenarioFile) {
     draw_unreplicated_writes(stream, scenario);
-    if let [Fault::CopyStopped { at, nodes, .. }, ..] = &scenario.fault[..] {
+    if let [
+        Fault {
+            at,
+            kind: FaultKind::CopyStopped { nodes },
+            ..
+        },
+        ..,
+    ] = &scenario.fault[..]
+    {
         let at = Span::from_ns(at.ns() + Span::from_ms(150).ns());
-        scenario.fault.insert(1, Fault::Leave { at, node: nodes[0] });
+        scenario
+            .fault
+            .insert(1, Fault::on(at, nodes[0], FaultKind::Leave));
     }
 }
 
@@ -183,44 +192,43 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut ScenarioFil
 
     let lasts = Span::from_ms(100);
     let copied: Vec<u32> = (1..=founders).collect();
-    let mut faults = vec![Fault::CopyStopped {
-        at: Span::from_ms(2_000),
+    let mut faults = vec![Fault::lasting(
+        Span::from_ms(2_000),
         lasts,
-        nodes: copied.clone(),
-    }];
+        FaultKind::CopyStopped {
+            nodes: copied.clone(),
+        },
+    )];
 
     let at = Span::from_ms(2_500);
-    faults.extend((founders + 1..=4).map(|node| Fault::Join { at, node }));
-    faults.push(Fault::RaiseN { at, n: 3 });
+    faults.extend((founders + 1..=4).map(|node| Fault::on(at, node, FaultKind::Join)));
+    faults.push(Fault::once(at, FaultKind::RaiseN { n: 3 }));
 
     let leaving = draw_leaving_founder(stream, founders);
     if let Some(node) = leaving {
-        faults.push(Fault::Leave {
-            at: Span::from_ms(5_000),
-            node,
-        });
+        faults.push(Fault::on(Span::from_ms(5_000), node, FaultKind::Leave));
     }
 
     let side = if leaving == Some(2) { copied } else { vec![1] };
     let at_ms = stream.between(11_000, 12_000);
     let alone_ms = stream.between(300, 1_500);
-    faults.push(Fault::RollBack {
-        at: Span::from_ms(at_ms),
+    faults.push(Fault::lasting(
+        Span::from_ms(at_ms),
         lasts,
-        nodes: side.clone(),
-    });
-    faults.push(Fault::Partition {
-        at: Span::from_ms(at_ms),
-        lasts: Span::from_ms(alone_ms),
-        side,
-    });
+        FaultKind::RollBack { nodes: side.clone() },
+    ));
+    faults.push(Fault::lasting(
+        Span::from_ms(at_ms),
+        Span::from_ms(alone_ms),
+        FaultKind::Partition { side },
+    ));
 
     for _ in 0..pick(stream, &[0, 1, 2]) {
         let at = Span::from_ms(at_ms + stream.between(100, alone_ms + 200));
         faults.push(draw_stop(stream, at, lasts, 1));
     }
 
-    faults.sort_by_key(Fault::at);
+    faults.sort_by_key(|fault| fault.at);
     scenario.fault = faults;
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(at_ms + 3_000);
@@ -229,31 +237,36 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut ScenarioFil
 /// Makes the rollback of [`draw_outgrown_copy`], and the faults that follow it, wait until the cluster has grown.
 /// Slow links and failing disks can delay that, and until then the founder has the only copy of some keys.
 ///
-/// This must come last, because other generators do not look for a rollback inside [`Fault::After`].
+/// This must come last, because other generators do not look for a rollback inside [`FaultKind::After`].
 pub(super) fn wait_for_growth(scenario: &mut ScenarioFile) {
     let faults = &mut scenario.fault;
     let Some(at) = faults
         .iter()
-        .find(|fault| matches!(fault, Fault::RollBack { .. }))
-        .map(Fault::at)
+        .find(|fault| matches!(fault.kind, FaultKind::RollBack { .. }))
+        .map(|fault| fault.at)
     else {
         return;
     };
-    if !faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. })) {
+    if !faults
+        .iter()
+        .any(|fault| matches!(fault.kind, FaultKind::RaiseN { .. }))
+    {
         return;
     }
 
     let mut then = Vec::new();
-    for fault in faults.extract_if(.., |fault| fault.at() >= at) {
-        let delay = Span::from_ns(fault.at().ns() - at.ns());
+    for fault in faults.extract_if(.., |fault| fault.at >= at) {
+        let delay = Span::from_ns(fault.at.ns() - at.ns());
         then.push(fault.struck_at(delay));
     }
-    faults.push(Fault::After {
+    faults.push(Fault::once(
         at,
-        event: Trigger::Healed,
-        node: None,
-        then,
-    });
+        FaultKind::After {
+            event: Trigger::Healed,
+            node: None,
+            then,
+        },
+    ));
 }
 
 fn draw_leaving_founder(stream: &mut Stream, founders: u32) -> Option<u32> {
@@ -321,16 +334,18 @@ pub(super) fn draw_past(stream: &mut Stream, scenario: &mut ScenarioFile) {
     for _ in 0..stream.below(4) {
         let at = Span::from_ns(stream.between(copied_ns / 4, copied_ns - 2 * lasts.ns()));
         scenario.fault.push(match stream.below(3) {
-            0 => Fault::Restart { at, lasts, node },
-            1 => Fault::Crash { at, lasts, node },
-            _ => Fault::Partition {
+            0 => Fault::new(at, lasts, node, FaultKind::Restart),
+            1 => Fault::new(at, lasts, node, FaultKind::Crash),
+            _ => Fault::lasting(
                 at,
-                lasts: Span::from_ns(copied_ns - at.ns()),
-                side: vec![node % nodes + 1],
-            },
+                Span::from_ns(copied_ns - at.ns()),
+                FaultKind::Partition {
+                    side: vec![node % nodes + 1],
+                },
+            ),
         });
     }
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
 }
 
 /// Between the copy of a disk and its return, lets the cluster forget what the copy has: it reaps tombstones, and
@@ -342,7 +357,7 @@ pub(super) fn draw_forgetting(stream: &mut Stream, scenario: &mut ScenarioFile) 
     let Some(rollback) = scenario.fault.iter().find(|fault| fault.has(Trait::RollsBack)) else {
         return;
     };
-    let back_ns = rollback.at().ns();
+    let back_ns = rollback.at.ns();
     let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let is_suitable = rolls_back_one_node(scenario) && scenario.cluster.n > 1 && scenario.cluster.nodes > 2;
     if stream.below(3) == 0 || !is_suitable || has_data_types {
@@ -360,22 +375,20 @@ pub(super) fn draw_forgetting(stream: &mut Stream, scenario: &mut ScenarioFile) 
         let peers = (1..=scenario.cluster.nodes).filter(|peer| *peer != node);
         for (peer, turn) in peers.zip(1..) {
             let at = Span::from_ns(back_ns.saturating_sub(2 * turn * lasts.ns()).max(copied_ns));
-            scenario.fault.push(Fault::Restart {
-                at,
-                lasts,
-                node: peer,
-            });
+            scenario
+                .fault
+                .push(Fault::new(at, lasts, peer, FaultKind::Restart));
         }
-        scenario.fault.sort_by_key(Fault::at);
+        scenario.fault.sort_by_key(|fault| fault.at);
     }
 }
 
 /// For a copy or a restore of disks, returns when the copy is made, in nanoseconds, and its first node.
 fn disk_copy(fault: &Fault) -> Option<(u64, u32)> {
-    match fault {
-        Fault::CopyStopped { at, nodes, .. } => Some((at.ns(), nodes.first().copied().unwrap_or(1))),
-        Fault::RestoreDisk { at, back, node, .. } => Some((at.ns().saturating_sub(back.ns()), *node)),
-        Fault::RestoreCluster { at, back, .. } => Some((at.ns().saturating_sub(back.ns()), 1)),
+    match &fault.kind {
+        FaultKind::CopyStopped { nodes } => Some((fault.at.ns(), nodes.first().copied().unwrap_or(1))),
+        FaultKind::RestoreDisk { back } => Some((fault.at.ns().saturating_sub(back.ns()), fault.target())),
+        FaultKind::RestoreCluster { back, .. } => Some((fault.at.ns().saturating_sub(back.ns()), 1)),
         _ => None,
     }
 }
@@ -398,13 +411,13 @@ fn rolls_back_one_node(scenario: &ScenarioFile) -> bool {
     scenario
         .fault
         .iter()
-        .any(|fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1))
+        .any(|fault| matches!(&fault.kind, FaultKind::RollBack { nodes } if nodes.len() == 1))
 }
 
 fn draw_stop(stream: &mut Stream, at: Span, lasts: Span, node: u32) -> Fault {
     match stream.index(2) {
-        0 => Fault::Crash { at, lasts, node },
-        _ => Fault::Restart { at, lasts, node },
+        0 => Fault::new(at, lasts, node, FaultKind::Crash),
+        _ => Fault::new(at, lasts, node, FaultKind::Restart),
     }
 }
 
@@ -425,16 +438,16 @@ fn draw_stale_disk(stream: &mut Stream, scenario: &mut ScenarioFile) -> (u32, u6
     let copied_ms = stream.between(1_500, 2_500);
     let at_ms = stream.between(3_500, 5_000);
     scenario.fault = vec![
-        Fault::CopyStopped {
-            at: Span::from_ms(copied_ms),
+        Fault::lasting(
+            Span::from_ms(copied_ms),
             lasts,
-            nodes: vec![node],
-        },
-        Fault::RollBack {
-            at: Span::from_ms(at_ms),
+            FaultKind::CopyStopped { nodes: vec![node] },
+        ),
+        Fault::lasting(
+            Span::from_ms(at_ms),
             lasts,
-            nodes: vec![node],
-        },
+            FaultKind::RollBack { nodes: vec![node] },
+        ),
     ];
     scenario.duration = Span::from_ms(at_ms + 4_000);
     (node, at_ms)
@@ -443,17 +456,19 @@ fn draw_stale_disk(stream: &mut Stream, scenario: &mut ScenarioFile) -> (u32, u6
 /// Has an operator set W for all buckets, through `node`.
 fn set_w(scenario: &mut ScenarioFile, at: Span, node: u32, w: u8) {
     for bucket in 0..scenario.workload.buckets {
-        scenario.fault.push(Fault::SetQuorums {
+        scenario.fault.push(Fault::on(
             at,
             node,
-            bucket,
-            r: None,
-            w: Some(QuorumSpec(Quorum::Count(w))),
-            pr: None,
-            pw: None,
-            dw: None,
-            notfound_ok: None,
-            basic_quorum: None,
-        });
+            FaultKind::SetQuorums {
+                bucket,
+                r: None,
+                w: Some(QuorumSpec(Quorum::Count(w))),
+                pr: None,
+                pw: None,
+                dw: None,
+                notfound_ok: None,
+                basic_quorum: None,
+            },
+        ));
     }
 }

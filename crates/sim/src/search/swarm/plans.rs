@@ -7,7 +7,7 @@ use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, resize, speed_up};
 use super::small_limits::is_light;
 use super::{adopt_if_valid, pick};
-use crate::scenario::faults::{Fault, Trigger};
+use crate::scenario::faults::{Fault, FaultKind, Trigger};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
@@ -43,7 +43,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let joins = stream.between(1, 2) as u32;
     let first = cluster.nodes + cluster.spares + 1;
     cluster.spares += joins;
-    fault.extend((first..first + joins).map(|node| Fault::Join { at, node }));
+    fault.extend((first..first + joins).map(|node| Fault::on(at, node, FaultKind::Join)));
 
     if raises_n {
         // The faults generated so far rely on W, so it must not decrease.
@@ -54,15 +54,17 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
             cluster.w = QuorumSpec(Quorum::Majority);
         }
         at = Span::from_ns(at.ns() + pick(stream, &[0, 0, 1_500]) * 1_000_000);
-        fault.push(Fault::RaiseN {
+        fault.push(Fault::once(
             at,
-            n: cluster.n + stream.between(1, joins.into()) as u8,
-        });
+            FaultKind::RaiseN {
+                n: cluster.n + stream.between(1, joins.into()) as u8,
+            },
+        ));
     }
 
     if cancels {
         let at = Span::from_ns(at.ns() + stream.between(0, 600) * 1_000_000);
-        fault.push(Fault::Cancel { at, dead: Vec::new() });
+        fault.push(Fault::once(at, FaultKind::Cancel { dead: Vec::new() }));
     }
 
     adopt_changes(scenario, drawn);
@@ -98,14 +100,12 @@ pub(super) fn draw_death_during_change(stream: &mut Stream, scenario: &mut Scena
     let joins_at = Span::from_ms(draw_ms_in_first_half(stream, drawn.duration));
     let dies_after_ns = stream.below(3 * cluster.gossip_interval.ns());
     drawn.fault = vec![
-        Fault::Join {
-            at: joins_at,
-            node: newcomer,
-        },
-        Fault::Remove {
-            at: Span::from_ns(joins_at.ns() + dies_after_ns),
-            node: pick(stream, &[newcomer, newcomer, member]),
-        },
+        Fault::on(joins_at, newcomer, FaultKind::Join),
+        Fault::on(
+            Span::from_ns(joins_at.ns() + dies_after_ns),
+            pick(stream, &[newcomer, newcomer, member]),
+            FaultKind::Remove,
+        ),
     ];
 
     if Budget::of(&drawn).covers(&drawn) {
@@ -120,8 +120,8 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
     let has_spare_member = cluster.nodes > u32::from(cluster.n) && cluster.nodes <= 12;
     let has_other_plan = scenario.all_faults().any(|fault| {
         matches!(
-            fault,
-            Fault::Leave { .. } | Fault::Remove { .. } | Fault::Replace { .. } | Fault::RaiseN { .. }
+            fault.kind,
+            FaultKind::Leave | FaultKind::Remove | FaultKind::Replace { .. } | FaultKind::RaiseN { .. }
         )
     });
     let is_suitable = has_spare_member && !has_other_plan && !cluster.old_ring && !has_rollback(scenario);
@@ -140,25 +140,19 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
 
     let leaves_at_ms = draw_ms_in_first_half(stream, *duration);
     let node = stream.between(1, cluster.nodes.into()) as u32;
-    fault.push(Fault::Leave {
-        at: Span::from_ms(leaves_at_ms),
-        node,
-    });
+    fault.push(Fault::on(Span::from_ms(leaves_at_ms), node, FaultKind::Leave));
 
     let at = Span::from_ms(leaves_at_ms + stream.between(0, 600));
     if stream.below(2) == 0 {
-        fault.push(Fault::Cancel { at, dead: Vec::new() });
+        fault.push(Fault::once(at, FaultKind::Cancel { dead: Vec::new() }));
         // More than half of this range lies after the end of the run, in which case the member stays.
         let at = Span::from_ns(stream.between(at.ns(), 2 * duration.ns()));
         if at < *duration {
-            fault.push(Fault::Leave { at, node });
+            fault.push(Fault::on(at, node, FaultKind::Leave));
         }
     } else {
         cluster.spares += 1;
-        fault.push(Fault::Join {
-            at,
-            node: cluster.nodes + cluster.spares,
-        });
+        fault.push(Fault::on(at, cluster.nodes + cluster.spares, FaultKind::Join));
     }
 
     adopt_changes(scenario, drawn);
@@ -186,34 +180,31 @@ pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut ScenarioFile
 
     let grows_at = Span::from_ms(2_600);
     let loss = vec![
-        Fault::WipeDisk {
-            at: Span::default(),
-            lasts: Span::from_ms(stream.between(10, 1_000)),
-            node: 1,
-        },
-        Fault::Partition {
-            at: Span::default(),
-            lasts: Span::from_ms(stream.between(10, 1_500)),
-            side: vec![1],
-        },
+        Fault::new(
+            Span::default(),
+            Span::from_ms(stream.between(10, 1_000)),
+            1,
+            FaultKind::WipeDisk,
+        ),
+        Fault::lasting(
+            Span::default(),
+            Span::from_ms(stream.between(10, 1_500)),
+            FaultKind::Partition { side: vec![1] },
+        ),
     ];
     scenario.fault = vec![
-        Fault::Join {
-            at: grows_at,
-            node: 2,
-        },
-        Fault::Join {
-            at: grows_at,
-            node: 3,
-        },
-        Fault::RaiseN { at: grows_at, n: 3 },
+        Fault::on(grows_at, 2, FaultKind::Join),
+        Fault::on(grows_at, 3, FaultKind::Join),
+        Fault::once(grows_at, FaultKind::RaiseN { n: 3 }),
         // Until the others have received the data, which slow disks can delay, the node has the only copy.
-        Fault::After {
-            at: Span::from_ms(8_000),
-            event: Trigger::Healed,
-            node: None,
-            then: loss,
-        },
+        Fault::once(
+            Span::from_ms(8_000),
+            FaultKind::After {
+                event: Trigger::Healed,
+                node: None,
+                then: loss,
+            },
+        ),
     ];
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(11_000);

@@ -5,7 +5,7 @@ use cartwheel_core::Quorum;
 use super::cluster::settle;
 use super::small_limits::is_light;
 use super::{add_within_budget, has_only_random_faults, pick};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, KindSpec, Latency, QuorumSpec, Span};
 use crate::streams::Stream;
@@ -93,7 +93,7 @@ pub(super) fn draw_full_disks(stream: &mut Stream, scenario: &mut ScenarioFile) 
     let at = Span::from_ns(stream.between(0, 2 * lasts.ns()));
     let first = stream.between(1, nodes.into()) as u32;
     for node in [first, first % nodes + 1] {
-        add_within_budget(scenario, Fault::DiskFull { at, lasts, node });
+        add_within_budget(scenario, Fault::new(at, lasts, node, FaultKind::DiskFull));
     }
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
 }

@@ -7,7 +7,7 @@ use super::cluster::settle;
 use super::faults::ensure_nemesis;
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
-use crate::scenario::faults::{Fault, Stall};
+use crate::scenario::faults::{Fault, FaultKind, Stall};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, DeviceSpec, DiskSpec, KindSpec, Latency, NetworkSpec, PopularitySpec,
@@ -119,12 +119,7 @@ fn draw_queues(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let lasts = Span::from_ms(stream.between(200, 1_500));
     let what = pick(stream, &[Stall::Everything, Stall::Syncs]);
     scenario.fault = (1..=pick(stream, &[1, 2, nodes, nodes]))
-        .map(|node| Fault::DiskStall {
-            at,
-            lasts,
-            node,
-            what,
-        })
+        .map(|node| Fault::new(at, lasts, node, FaultKind::DiskStall { what }))
         .collect();
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(if percent > 100 { 5_000 } else { 11_500 });

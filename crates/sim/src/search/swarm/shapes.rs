@@ -6,7 +6,7 @@ use cartwheel_core::Quorum;
 use super::cluster::settle;
 use super::faults::ensure_nemesis;
 use super::{damage, old_copies, pick, tenths};
-use crate::scenario::faults::{Fault, Trait};
+use crate::scenario::faults::{Fault, FaultKind, Trait};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{
@@ -125,24 +125,26 @@ fn draw_rollback(stream: &mut Stream, scenario: &mut ScenarioFile) {
 
     scenario.fault.clear();
     if stream.below(2) == 0 {
-        scenario.fault.push(Fault::CopyStopped {
-            at: copied_at,
+        scenario.fault.push(Fault::lasting(
+            copied_at,
             lasts,
-            nodes: Vec::new(),
-        });
-        scenario.fault.push(Fault::RollBack {
+            FaultKind::CopyStopped { nodes: Vec::new() },
+        ));
+        scenario.fault.push(Fault::lasting(
             at,
             lasts,
-            nodes: Vec::new(),
-        });
+            FaultKind::RollBack { nodes: Vec::new() },
+        ));
     } else {
         let back = Span::from_ns(at.ns() - copied_at.ns());
-        scenario.fault.push(Fault::RestoreCluster {
+        scenario.fault.push(Fault::lasting(
             at,
             lasts,
-            back,
-            empty: Vec::new(),
-        });
+            FaultKind::RestoreCluster {
+                back,
+                empty: Vec::new(),
+            },
+        ));
     }
 
     keep_harmless_faults(scenario);
@@ -180,7 +182,7 @@ pub(super) fn keep_harmless_faults(scenario: &mut ScenarioFile) {
 /// Has many clients write `keys` keys for a short time, with fast links and disks.
 pub(super) fn write_busily(scenario: &mut ScenarioFile, duration: Span, keys: u32, rate: f64) {
     scenario.duration = duration;
-    scenario.fault.retain(|fault| fault.at() < duration);
+    scenario.fault.retain(|fault| fault.at < duration);
 
     let workload = &mut scenario.workload;
     if !matches!(workload.kind, KindSpec::DataTypes { .. }) {
@@ -230,11 +232,13 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut ScenarioFile) {
         .resolve(Quorum::Majority, cluster.n)
         .map_or(1, u32::from);
     let first = stream.between(1, (nodes - w).into()) as u32;
-    scenario.fault.push(Fault::Partition {
-        at: Span::from_ms(100),
-        lasts: duration,
-        side: (first..first + w).collect(),
-    });
+    scenario.fault.push(Fault::lasting(
+        Span::from_ms(100),
+        duration,
+        FaultKind::Partition {
+            side: (first..first + w).collect(),
+        },
+    ));
 }
 
 /// Clients write thousands of keys, and background work is so slow that repairs take far longer than its

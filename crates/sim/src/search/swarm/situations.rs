@@ -6,7 +6,7 @@ use super::old_copies::draw_unreplicated_writes;
 use super::service::draw_plain_cluster;
 use super::shapes::speed_up;
 use super::{allow_outage, pick, tenths};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{
     ArrivalSpec, ExpectSpec, KindSpec, Latency, ListingSpec, PopularitySpec, QuorumSpec, Span, WorkloadSpec,
@@ -37,7 +37,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.expect = ExpectSpec::default();
 
     situation(stream, scenario);
-    scenario.fault.sort_by_key(Fault::at);
+    scenario.fault.sort_by_key(|fault| fault.at);
     allow_outage(scenario);
 }
 
@@ -78,11 +78,13 @@ fn draw_listings_across_a_cut(stream: &mut Stream, scenario: &mut ScenarioFile) 
     });
 
     let lasts_ms = stream.between(800, 2_400);
-    scenario.fault.push(Fault::Partition {
-        at: Span::from_ms(200),
-        lasts: Span::from_ms(lasts_ms),
-        side: vec![stream.between(1, scenario.cluster.nodes.into()) as u32],
-    });
+    scenario.fault.push(Fault::lasting(
+        Span::from_ms(200),
+        Span::from_ms(lasts_ms),
+        FaultKind::Partition {
+            side: vec![stream.between(1, scenario.cluster.nodes.into()) as u32],
+        },
+    ));
     scenario.duration = Span::from_ms(lasts_ms + 500);
 }
 
@@ -124,8 +126,8 @@ fn draw_failing_receivers(stream: &mut Stream, scenario: &mut ScenarioFile) {
     draw_unreplicated_writes(stream, scenario);
     scenario.nemesis = None;
 
-    let cut = scenario.fault.iter().find_map(|fault| match fault {
-        Fault::Partition { at, lasts, side } => Some((at.ns() + lasts.ns(), side[0])),
+    let cut = scenario.fault.iter().find_map(|fault| match &fault.kind {
+        FaultKind::Partition { side } => Some((fault.at.ns() + fault.lasts.ns(), side[0])),
         _ => None,
     });
     let (ends_ns, stale) = cut.expect("the node is cut off");
@@ -133,14 +135,9 @@ fn draw_failing_receivers(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let lasts = Span::from_ms(stream.between(800, 2_000));
     for node in (1..=scenario.cluster.nodes).filter(|node| *node != stale) {
         scenario.fault.push(if stream.below(2) == 0 {
-            Fault::DiskFull { at, lasts, node }
+            Fault::new(at, lasts, node, FaultKind::DiskFull)
         } else {
-            Fault::WriteErrors {
-                at,
-                lasts,
-                node,
-                one_in: 1,
-            }
+            Fault::new(at, lasts, node, FaultKind::WriteErrors { one_in: 1 })
         });
     }
     scenario.duration = Span::from_ns(at.ns() + lasts.ns());
@@ -165,14 +162,17 @@ fn draw_incomplete_copies(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let at = Span::from_ms(stream.between(600, 1_000));
     for node in 2..=cluster.nodes {
         let lasts = Span::from_ms(stream.between(10, 600));
-        scenario.fault.push(Fault::WipeDisk { at, lasts, node });
+        scenario
+            .fault
+            .push(Fault::new(at, lasts, node, FaultKind::WipeDisk));
     }
     if stream.below(2) == 0 {
         cluster.spares = 1;
-        scenario.fault.push(Fault::Join {
-            at: Span::from_ms(stream.between(1_000, 2_000)),
-            node: cluster.nodes + 1,
-        });
+        scenario.fault.push(Fault::on(
+            Span::from_ms(stream.between(1_000, 2_000)),
+            cluster.nodes + 1,
+            FaultKind::Join,
+        ));
     }
     scenario.duration = Span::from_ms(3_000);
 }
@@ -195,17 +195,16 @@ fn draw_rival_operators(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let cut_ms = stream.between(730, 770);
     let mut soon = || Span::from_ms(cut_ms + stream.between(50, 800));
     scenario.fault = vec![
-        Fault::Join {
-            at: Span::from_ms(500),
-            node: newcomer,
-        },
-        Fault::Partition {
-            at: Span::from_ms(cut_ms),
-            lasts: Span::from_ms(1_500),
-            side: vec![1, newcomer],
-        },
-        Fault::Leave { at: soon(), node: 1 },
-        Fault::Leave { at: soon(), node: 3 },
+        Fault::on(Span::from_ms(500), newcomer, FaultKind::Join),
+        Fault::lasting(
+            Span::from_ms(cut_ms),
+            Span::from_ms(1_500),
+            FaultKind::Partition {
+                side: vec![1, newcomer],
+            },
+        ),
+        Fault::on(soon(), 1, FaultKind::Leave),
+        Fault::on(soon(), 3, FaultKind::Leave),
     ];
     scenario.duration = Span::from_ms(3_000);
 }

@@ -6,7 +6,7 @@ use super::faults::ensure_nemesis;
 use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, speed_up};
-use crate::scenario::faults::{DiskDamage, Fault};
+use crate::scenario::faults::{DiskDamage, Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
@@ -40,14 +40,14 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let lasts = Span::from_ms(stream.between(10, 400));
     let at = Span::from_ms(5_000);
     let mut faults = vec![
-        Fault::Leave { at: EARLY, node: 6 },
-        Fault::Join { at, node: 7 },
-        Fault::RaiseN { at, n: 5 },
+        Fault::on(EARLY, 6, FaultKind::Leave),
+        Fault::on(at, 7, FaultKind::Join),
+        Fault::once(at, FaultKind::RaiseN { n: 5 }),
     ];
     let mut cancels_at = None;
     if stream.below(2) == 0 {
         let at = Span::from_ms(stream.between(5_000, 5_600));
-        faults.push(Fault::Cancel { at, dead: Vec::new() });
+        faults.push(Fault::once(at, FaultKind::Cancel { dead: Vec::new() }));
         cancels_at = Some(at);
     }
 
@@ -58,29 +58,27 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_careful = stream.below(2) == 0;
     faults.push(match kind {
         // A careful operator runs `ok-to-stop` just as the ring change is being reverted.
-        0 => Fault::Restart {
-            at: if is_careful { cancels_at.unwrap_or(at) } else { at },
+        0 => Fault::new(
+            if is_careful { cancels_at.unwrap_or(at) } else { at },
             lasts,
-            node: 5,
-        },
-        1 => Fault::WriteErrors {
+            5,
+            FaultKind::Restart,
+        ),
+        1 => Fault::new(at, lasts, 5, FaultKind::WriteErrors { one_in: 2 }),
+        _ => Fault::on(
             at,
-            lasts,
-            node: 5,
-            one_in: 2,
-        },
-        _ => Fault::SetProps {
-            at,
-            node: 5,
-            bucket: 0,
-            n_val: None,
-            node_confirms: Some(1),
-            allow_mult: None,
-            last_write_wins: None,
-        },
+            5,
+            FaultKind::SetProps {
+                bucket: 0,
+                n_val: None,
+                node_confirms: Some(1),
+                allow_mult: None,
+                last_write_wins: None,
+            },
+        ),
     });
 
-    faults.sort_by_key(Fault::at);
+    faults.sort_by_key(|fault| fault.at);
     scenario.fault = faults;
     scenario.duration = Span::from_ms(9_000);
     scenario.cluster.reuses_names = Some(true);
@@ -95,32 +93,31 @@ fn draw_losses(stream: &mut Stream, at: Span, lasts: Span) -> Vec<Fault> {
     let mut faults = Vec::new();
     for node in [2, 3] {
         let back = Span::from_ms(stream.between(200, 4_500));
-        faults.push(Fault::RestoreDisk {
-            at,
-            lasts,
-            node,
-            back,
-        });
+        faults.push(Fault::new(at, lasts, node, FaultKind::RestoreDisk { back }));
     }
 
     let node = 4;
     faults.push(match stream.below(3) {
-        0 => Fault::WipeDisk { at, lasts, node },
-        1 => Fault::DamageDisk {
+        0 => Fault::new(at, lasts, node, FaultKind::WipeDisk),
+        1 => Fault::new(
             at,
             lasts,
             node,
-            what: DiskDamage::Block,
-        },
-        _ => Fault::SetProps {
-            at: EARLY,
+            FaultKind::DamageDisk {
+                what: DiskDamage::Block,
+            },
+        ),
+        _ => Fault::on(
+            EARLY,
             node,
-            bucket: 0,
-            n_val: Some(3),
-            node_confirms: None,
-            allow_mult: None,
-            last_write_wins: None,
-        },
+            FaultKind::SetProps {
+                bucket: 0,
+                n_val: Some(3),
+                node_confirms: None,
+                allow_mult: None,
+                last_write_wins: None,
+            },
+        ),
     });
     faults
 }

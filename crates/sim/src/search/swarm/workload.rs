@@ -5,7 +5,7 @@ use cartwheel_core::Quorum;
 use super::faults::ensure_nemesis;
 use super::small_limits::is_light;
 use super::{DATA_TYPES, pick, tenths};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::latency::Share;
 use crate::scenario::{
@@ -107,7 +107,7 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut ScenarioFile, w
     // Data type keys are in buckets of other bucket types, which these faults do not change.
     scenario
         .fault
-        .retain(|fault| !matches!(fault, Fault::SetProps { .. }));
+        .retain(|fault| !matches!(fault.kind, FaultKind::SetProps { .. }));
 
     scenario.workload = WorkloadSpec {
         kind: KindSpec::DataTypes {
@@ -236,21 +236,27 @@ pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut ScenarioFile) {
 
     if has_ledger && stream.below(2) == 0 {
         let at = Span::from_ms(1);
-        let steps = [TypeStep::Create, TypeStep::Activate].map(|step| Fault::SetType {
-            at,
-            node: 1,
-            name: "ledger".into(),
-            step,
-            node_confirms: None,
+        let steps = [TypeStep::Create, TypeStep::Activate].map(|step| {
+            Fault::on(
+                at,
+                1,
+                FaultKind::SetType {
+                    name: "ledger".into(),
+                    step,
+                    node_confirms: None,
+                },
+            )
         });
         scenario.fault.extend(steps);
-        scenario.fault.push(Fault::SetType {
-            at: Span::from_ns(stream.between(at.ns(), scenario.duration.ns() - 1)),
-            node: stream.between(1, scenario.cluster.nodes.into()) as u32,
-            name: "ledger".into(),
-            step: TypeStep::Update,
-            node_confirms: Some(1),
-        });
-        scenario.fault.sort_by_key(Fault::at);
+        scenario.fault.push(Fault::on(
+            Span::from_ns(stream.between(at.ns(), scenario.duration.ns() - 1)),
+            stream.between(1, scenario.cluster.nodes.into()) as u32,
+            FaultKind::SetType {
+                name: "ledger".into(),
+                step: TypeStep::Update,
+                node_confirms: Some(1),
+            },
+        ));
+        scenario.fault.sort_by_key(|fault| fault.at);
     }
 }

@@ -2,8 +2,8 @@
 
 use super::{Draw, Nemesis};
 use crate::scenario::Span;
-use crate::scenario::faults::{Fault, Trigger};
-use crate::scenario::nemesis::FaultKind;
+use crate::scenario::faults::{Fault, FaultKind, Trigger};
+use crate::scenario::nemesis::RandomFault;
 
 /// Triggers that need no ring change. In these lists, each entry is equally likely.
 const EVENTS: [Trigger; 9] = [
@@ -27,24 +27,24 @@ const RING_EVENTS: [Trigger; 4] = [
 ];
 
 /// Faults that lose no data.
-const KINDS: [FaultKind; 9] = [
-    FaultKind::Crash,
-    FaultKind::Crash,
-    FaultKind::Kill,
-    FaultKind::Restart,
-    FaultKind::Pause,
-    FaultKind::DiskStall,
-    FaultKind::DiskFull,
-    FaultKind::SyncErrors,
-    FaultKind::Partition,
+const KINDS: [RandomFault; 9] = [
+    RandomFault::Crash,
+    RandomFault::Crash,
+    RandomFault::Kill,
+    RandomFault::Restart,
+    RandomFault::Pause,
+    RandomFault::DiskStall,
+    RandomFault::DiskFull,
+    RandomFault::SyncErrors,
+    RandomFault::Partition,
 ];
 
 /// Faults after which the node starts again.
-const RESTARTING_KINDS: [FaultKind; 4] = [
-    FaultKind::Crash,
-    FaultKind::Crash,
-    FaultKind::Kill,
-    FaultKind::Restart,
+const RESTARTING_KINDS: [RandomFault; 4] = [
+    RandomFault::Crash,
+    RandomFault::Crash,
+    RandomFault::Kill,
+    RandomFault::Restart,
 ];
 
 impl Nemesis {
@@ -63,12 +63,14 @@ impl Nemesis {
             self.next_fault = Some((kind, self.draw_settings(kind, lasts, node)?));
         }
 
-        Ok(Fault::After {
-            at: Span::default(),
-            event,
-            node: Some(node),
-            then,
-        })
+        Ok(Fault::once(
+            Span::default(),
+            FaultKind::After {
+                event,
+                node: Some(node),
+                then,
+            },
+        ))
     }
 
     fn draw_trigger(&mut self) -> Trigger {
@@ -103,12 +105,12 @@ impl Nemesis {
 
     /// Returns the kinds of fault that can target a node. Those that lose data are included only if they have
     /// a weight.
-    pub(super) fn aimed_kinds(&self) -> Vec<FaultKind> {
+    pub(super) fn aimed_kinds(&self) -> Vec<RandomFault> {
         let weighted = [
-            (FaultKind::WipeDisk, self.spec.wipe_disk),
-            (FaultKind::RestoreDisk, self.spec.restore_disk),
-            (FaultKind::DamageDisk, self.spec.damage_disk),
-            (FaultKind::PowerCut, self.spec.power_cut),
+            (RandomFault::WipeDisk, self.spec.wipe_disk),
+            (RandomFault::RestoreDisk, self.spec.restore_disk),
+            (RandomFault::DamageDisk, self.spec.damage_disk),
+            (RandomFault::PowerCut, self.spec.power_cut),
         ];
         let weighted = weighted
             .into_iter()
@@ -127,13 +129,13 @@ impl Nemesis {
     }
 
     /// Generates a fault that hits only `node`. A partition isolates it from all others.
-    pub(super) fn draw_at_node(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
+    pub(super) fn draw_at_node(&mut self, kind: RandomFault, lasts: Span, node: u32) -> Draw {
         match kind {
-            FaultKind::Partition => Ok(Fault::Partition {
-                at: Span::default(),
+            RandomFault::Partition => Ok(Fault::lasting(
+                Span::default(),
                 lasts,
-                side: vec![node],
-            }),
+                FaultKind::Partition { side: vec![node] },
+            )),
             kind => self.draw_settings(kind, lasts, node),
         }
     }

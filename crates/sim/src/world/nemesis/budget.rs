@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::Quorum;
 
-use crate::scenario::faults::{DiskDamage, Fault, Trait, Trigger};
+use crate::scenario::faults::{DiskDamage, Fault, FaultKind, Trait, Trigger};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClusterSpec, QuorumSpec, Span};
 
@@ -55,8 +55,8 @@ impl Budget {
     pub fn of(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
         let homes_min = fewest_homes(scenario);
-        let of_buckets = scenario.all_faults().filter_map(|fault| match fault {
-            Fault::SetQuorums { w, .. } => *w,
+        let of_buckets = scenario.all_faults().filter_map(|fault| match &fault.kind {
+            FaultKind::SetQuorums { w, .. } => *w,
             _ => None,
         });
         let resolve = |w: QuorumSpec| match w.0 {
@@ -96,7 +96,8 @@ impl Budget {
     /// Returns whether the data loss of `fault` is within the budget. If so, charges its nodes.
     fn try_charge(&mut self, fault: &Fault) -> bool {
         let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).collect();
-        let waits_for_healing = matches!(fault, Fault::After { event, .. } if *event == Trigger::Healed);
+        let waits_for_healing =
+            matches!(fault.kind, FaultKind::After { event, .. } if event == Trigger::Healed);
         if !waits_for_healing {
             for node in nodes {
                 if !self.may_lose_data(node) {
@@ -157,9 +158,9 @@ impl Budget {
         let mut joined = 0;
         let mut left = 0;
         for fault in scenario.all_faults() {
-            match fault {
-                Fault::Join { .. } => joined += 1,
-                Fault::Leave { .. } | Fault::Remove { .. } => left += 1,
+            match &fault.kind {
+                FaultKind::Join => joined += 1,
+                FaultKind::Leave | FaultKind::Remove => left += 1,
                 _ => {}
             }
         }
@@ -197,13 +198,12 @@ pub(crate) fn lossy_nodes(fault: &Fault) -> Vec<u32> {
     /// A pseudo-node for all damaged blocks. No real node has this number.
     const ALL_BLOCKS: u32 = 0;
 
-    match fault {
-        Fault::DamageDisk {
+    match &fault.kind {
+        FaultKind::DamageDisk {
             what: DiskDamage::Block,
-            ..
         } => vec![ALL_BLOCKS],
         // The node that takes its place has nothing to lose.
-        Fault::Replace { node, .. } => vec![*node],
+        FaultKind::Replace { .. } => vec![fault.target()],
         _ if fault.has(Trait::LosesData) => fault.nodes(),
         _ => Vec::new(),
     }
@@ -211,8 +211,8 @@ pub(crate) fn lossy_nodes(fault: &Fault) -> Vec<u32> {
 
 /// Returns the lowest number of replicas that any bucket of `scenario` can have.
 pub(super) fn fewest_homes(scenario: &ScenarioFile) -> u8 {
-    let set = scenario.all_faults().filter_map(|fault| match fault {
-        Fault::SetProps { n_val, .. } => *n_val,
+    let set = scenario.all_faults().filter_map(|fault| match &fault.kind {
+        FaultKind::SetProps { n_val, .. } => *n_val,
         _ => None,
     });
     set.fold(scenario.cluster.n, u8::min)
@@ -244,12 +244,7 @@ mod tests {
         let at = Span::default();
         let lasts = Span::from_ms(500);
         let one_in = 1;
-        let failing = |node| Fault::WriteErrors {
-            at,
-            lasts,
-            node,
-            one_in,
-        };
+        let failing = |node| Fault::new(at, lasts, node, FaultKind::WriteErrors { one_in });
         let all_fail = crate::scenario::file::ScenarioFile {
             fault: (1..=5).map(failing).collect(),
             ..scenario.clone()
@@ -258,7 +253,9 @@ mod tests {
             all_fail.is_within_budget(),
             "a disk that rejects writes loses nothing"
         );
-        let wipes = (1..=2).map(|node| Fault::WipeDisk { at, lasts, node }).collect();
+        let wipes = (1..=2)
+            .map(|node| Fault::new(at, lasts, node, FaultKind::WipeDisk))
+            .collect();
         let mut left = Budget::left_by(&ScenarioFile {
             fault: wipes,
             ..scenario

@@ -3,7 +3,7 @@
 
 use super::{Draw, Nemesis};
 use crate::scenario::faults::Fault;
-use crate::scenario::nemesis::FaultKind;
+use crate::scenario::nemesis::RandomFault;
 
 /// The rarity at which a state gets the full probability. Each step below it divides the probability by
 /// three.
@@ -39,7 +39,7 @@ impl Nemesis {
         hazard: Option<Hazard>,
         up: &[u32],
         down: usize,
-    ) -> Option<(FaultKind, Fault)> {
+    ) -> Option<(RandomFault, Fault)> {
         let stand_in = up.get(self.stream.index(up.len())).copied();
         let peer = peer.or(stand_in)?;
         let target = self.pick(&[node, peer]);
@@ -48,7 +48,11 @@ impl Nemesis {
         }
 
         let mut kinds = self.aimed_kinds();
-        kinds.extend([FaultKind::ReadErrors, FaultKind::WriteErrors, FaultKind::LateLink]);
+        kinds.extend([
+            RandomFault::ReadErrors,
+            RandomFault::WriteErrors,
+            RandomFault::LateLink,
+        ]);
         if let Some(hazard) = hazard
             && self.stream.below(3) > 0
         {
@@ -64,7 +68,7 @@ impl Nemesis {
         None
     }
 
-    fn draw_within_budget(&mut self, kind: FaultKind, node: u32, down: usize) -> Draw {
+    fn draw_within_budget(&mut self, kind: RandomFault, node: u32, down: usize) -> Draw {
         let lasts = self.draw_aimed_duration();
         let fault = self.draw_at_node(kind, lasts, node)?;
         self.budget.admit(&fault, down)?;
@@ -90,10 +94,10 @@ pub(crate) enum Hazard {
 }
 
 impl Hazard {
-    fn kinds(self) -> Vec<FaultKind> {
+    fn kinds(self) -> Vec<RandomFault> {
         match self {
-            Self::DiskError => vec![FaultKind::ReadErrors, FaultKind::WriteErrors],
-            Self::Restart => vec![FaultKind::Crash, FaultKind::Kill, FaultKind::Restart],
+            Self::DiskError => vec![RandomFault::ReadErrors, RandomFault::WriteErrors],
+            Self::Restart => vec![RandomFault::Crash, RandomFault::Kill, RandomFault::Restart],
         }
     }
 }

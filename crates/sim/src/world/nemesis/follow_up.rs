@@ -3,8 +3,8 @@
 
 use super::{Draw, Nemesis};
 use crate::scenario::Span;
-use crate::scenario::faults::{Fault, Trait};
-use crate::scenario::nemesis::FaultKind;
+use crate::scenario::faults::{Fault, FaultKind, Trait};
+use crate::scenario::nemesis::RandomFault;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FollowUp {
@@ -17,23 +17,26 @@ pub(super) struct FollowUp {
 const DELAY_NS_MAX: u64 = 300_000_000;
 
 /// Each entry is equally likely.
-const KINDS: [FaultKind; 8] = [
-    FaultKind::Crash,
-    FaultKind::Crash,
-    FaultKind::WipeDisk,
-    FaultKind::DiskFull,
-    FaultKind::ReadErrors,
-    FaultKind::Restart,
-    FaultKind::Pause,
+const KINDS: [RandomFault; 8] = [
+    RandomFault::Crash,
+    RandomFault::Crash,
+    RandomFault::WipeDisk,
+    RandomFault::DiskFull,
+    RandomFault::ReadErrors,
+    RandomFault::Restart,
+    RandomFault::Pause,
     // This partition isolates the node from all others.
-    FaultKind::Partition,
+    RandomFault::Partition,
 ];
 
 impl Nemesis {
     /// Decides whether a follow-up fault hits the same node. Consumes no random numbers if the scenario has
     /// no follow-up faults.
     pub(super) fn plan_follow_up(&mut self, fault: &Fault) {
-        if fault.is_request() || fault.has(Trait::StopsCluster) || matches!(fault, Fault::After { .. }) {
+        if fault.is_request()
+            || fault.has(Trait::StopsCluster)
+            || matches!(fault.kind, FaultKind::After { .. })
+        {
             return;
         }
         let [node] = fault.nodes()[..] else { return };
@@ -55,7 +58,7 @@ impl Nemesis {
         follow_up: FollowUp,
         up: &[u32],
         down: usize,
-    ) -> (FaultKind, Draw) {
+    ) -> (RandomFault, Draw) {
         let at = Span::default();
         let lasts = self.draw_duration();
         let kind = self.pick(&KINDS);
@@ -65,11 +68,11 @@ impl Nemesis {
         }
 
         let fault = match kind {
-            FaultKind::Partition => Ok(Fault::Partition {
+            RandomFault::Partition => Ok(Fault::lasting(
                 at,
                 lasts,
-                side: vec![node],
-            }),
+                FaultKind::Partition { side: vec![node] },
+            )),
             kind => self.draw_of_kind(kind, lasts, node, down),
         };
         (kind, fault)

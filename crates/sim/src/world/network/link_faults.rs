@@ -3,7 +3,7 @@
 use super::LinkFault;
 use super::links::Ends;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, FaultKind};
 use crate::util::node_index::NodeIndex;
 
 pub const NO_LINK: &str = "it affects no link between two nodes of the cluster";
@@ -19,61 +19,55 @@ pub struct LinkFailure {
 impl LinkFailure {
     /// Returns the effect of `fault` on a cluster of `nodes` nodes, or `None` if it is not a link fault.
     pub fn of(fault: &Fault, nodes: usize) -> Option<Self> {
-        Some(match fault {
-            Fault::Partition { lasts, side, .. } => Self {
+        Some(match &fault.kind {
+            FaultKind::Partition { side } => Self {
                 counter: Counter::Partitions,
                 effect: LinkFault::Cut,
-                lasts_ns: lasts.ns(),
+                lasts_ns: fault.lasts.ns(),
                 links: links_where(nodes, |a, b| side.contains(&a) != side.contains(&b)),
             },
-            Fault::PartialPartition { lasts, pairs, .. } => Self {
+            FaultKind::PartialPartition { pairs } => Self {
                 counter: Counter::PartialPartitions,
                 effect: LinkFault::Cut,
-                lasts_ns: lasts.ns(),
+                lasts_ns: fault.lasts.ns(),
                 links: links_where(nodes, |a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a])),
             },
-            Fault::SlowNode {
-                lasts, node, factor, ..
-            } => Self {
+            FaultKind::SlowNode { factor } => Self {
                 counter: Counter::SlowNodes,
                 effect: LinkFault::Slow(*factor),
-                lasts_ns: lasts.ns(),
-                links: links_where(nodes, |a, b| a == *node || b == *node),
+                lasts_ns: fault.lasts.ns(),
+                links: links_where(nodes, |a, b| a == fault.target() || b == fault.target()),
             },
-            Fault::OneWay { lasts, from, to, .. } => Self {
+            FaultKind::OneWay { from, to } => Self {
                 counter: Counter::OneWayCuts,
                 effect: LinkFault::Cut,
-                lasts_ns: lasts.ns(),
+                lasts_ns: fault.lasts.ns(),
                 links: links_between(nodes, from, to),
             },
-            Fault::DropAcks { lasts, from, to, .. } => Self {
+            FaultKind::DropAcks { from, to } => Self {
                 counter: Counter::AckDrops,
                 effect: LinkFault::AcksDropped,
-                lasts_ns: lasts.ns(),
+                lasts_ns: fault.lasts.ns(),
                 links: links_between(nodes, from, to),
             },
-            Fault::LateLink {
-                lasts,
+            FaultKind::LateLink {
                 from,
                 to,
                 percent,
                 by,
-                ..
             } => Self {
                 counter: Counter::LateLinks,
                 effect: LinkFault::Late {
                     percent: *percent,
                     by_ns: by.ns(),
                 },
-                lasts_ns: lasts.ns(),
+                lasts_ns: fault.lasts.ns(),
                 links: links_between(nodes, from, to),
             },
-            Fault::NarrowLink {
-                lasts, from, to, kib, ..
-            } => Self {
+            FaultKind::NarrowLink { from, to, kib } => Self {
                 counter: Counter::NarrowLinks,
                 effect: LinkFault::Narrow(*kib),
-                lasts_ns: lasts.ns(),
+                lasts_ns: fault.lasts.ns(),
                 links: links_between(nodes, from, to),
             },
             _ => return None,

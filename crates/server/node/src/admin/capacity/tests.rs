@@ -1,7 +1,7 @@
 use cartwheel_core::membership::{Change, Contact};
 
 use super::*;
-use crate::peers::inquiry::InquiryError;
+use cartwheel_driver::peers::inquiry::InquiryError;
 
 const PARTITIONS: u64 = 64;
 const PARTITION_BYTES: u64 = 1_000;

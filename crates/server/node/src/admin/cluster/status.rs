@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{ChangeReport, Liveness, MemberState, Names, RingPhase, changes};
 use crate::admin::capacity::Holding;
-use crate::config::addresses::Addresses;
-use crate::config::endpoint::Endpoint;
 use crate::health::verdict::describe_loss;
+use cartwheel_driver::peers::addresses::Addresses;
+use cartwheel_driver::peers::endpoint::Endpoint;
 
 /// What one node knows about its cluster: the response to `GET /cartwheel/cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,7 +16,7 @@ use crate::admin::waits::{self, Wait};
 use crate::admin::{backups, notes};
 use crate::health::{Check, HealthReport};
 use crate::telemetry::recent_refusals::{RefusalCounts, TLS};
-use crate::tls::{CERTIFICATE_WARNING_DAYS, days_until};
+use cartwheel_tls::{CERTIFICATE_WARNING_DAYS, days_until};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]

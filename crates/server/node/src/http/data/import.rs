@@ -17,7 +17,6 @@ use crate::admin::data::replace::shows_values_of;
 use crate::admin::data::{ImportOutcome, ImportRequest, KeyLine};
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
-use crate::server::NodeRequest;
 
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
 const CONFIRMATION_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -112,9 +111,15 @@ impl ClientConnection {
     pub(super) async fn wait_for_targets(&self, keys: &[Key]) -> Result<Vec<Target>, AdminError> {
         let deadline = Instant::now() + CONFIRMATION_TIMEOUT;
         while Instant::now() < deadline {
+            let keys = keys.to_vec();
             let targets = self
                 .api
-                .send_request(|answer| NodeRequest::ImportTargets(keys.to_vec(), answer))
+                .ask(move |state| {
+                    Vec::from_iter(
+                        keys.iter()
+                            .map(|key| state.node.status().import_target(key, state.now)),
+                    )
+                })
                 .await?;
             if targets.iter().all(Target::is_ready) {
                 return Ok(targets);

@@ -187,7 +187,9 @@ async fn requests_with_the_same_password_share_one_check() {
     let log_in = || {
         let gate = Arc::clone(&gate);
         let local = from([127, 0, 0, 1], Proof::NoCertificate);
-        crate::tasks::spawn_for_test(async move { authenticate(&gate, &local, Some("alice:milk")).await })
+        cartwheel_runtime::tasks::spawn_for_test(async move {
+            authenticate(&gate, &local, Some("alice:milk")).await
+        })
     };
     let first = log_in();
     let others: Vec<_> = (0..150).map(|_| log_in()).collect();

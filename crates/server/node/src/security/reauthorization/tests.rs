@@ -88,7 +88,7 @@ async fn a_listing_is_cut_off_when_its_user_loses_the_permission() {
         ] {
             node.set_policy(&listing());
             let api = Arc::clone(&node.api);
-            let response = crate::tasks::spawn_for_test(async move {
+            let response = cartwheel_runtime::tasks::spawn_for_test(async move {
                 http(&api, &format!("GET {path} HTTP/1.1"), Some("alice:")).await
             });
             list(&mut node, &after).await;
@@ -111,7 +111,7 @@ async fn a_stream_of_messages_ends_when_its_user_loses_the_permission() {
         change(&mut after);
         node.set_policy(&listing());
         let mut alice = node.pb(Some("alice:")).await;
-        let response = crate::tasks::spawn_for_test(async move {
+        let response = cartwheel_runtime::tasks::spawn_for_test(async move {
             let request = RpbListKeysReq {
                 bucket: "carts".into(),
                 ..RpbListKeysReq::default()

@@ -15,8 +15,7 @@ use crate::admin::top::Name;
 use crate::admin::top::tally::{Counts, Ranking, TALLY_BYTES_MAX, Tally};
 use crate::clients::api::ClientApi;
 use crate::clients::memory::COPIES;
-use crate::peers::inquiry::{Content, InquiryError, TopQuestion};
-use crate::server::NodeRequest;
+use cartwheel_driver::peers::inquiry::{Content, InquiryError, TopQuestion};
 
 /// The size of a part's three rankings together.
 pub(super) const PART_BYTES_MAX: usize = 1 << 20;
@@ -50,7 +49,7 @@ pub(super) struct Stored {
 
 impl ClientApi {
     pub(in crate::surveys) async fn own_readiness(&self) -> Content {
-        let report = self.send_request(NodeRequest::Status).await.map_err(remote)?;
+        let report = self.node_report().await.map_err(remote)?;
         if !report.serves {
             return Err(InquiryError::Remote(report.why_not_serving()));
         }
@@ -78,7 +77,7 @@ impl ClientApi {
         let read = self.with_store(move |store| read_partitions(store, &partitions, deadline));
 
         let watch = async {
-            let window = self.send_request(NodeRequest::CountKeys).await?;
+            let window = self.with_server(|server| server.observer.hot_keys.open()).await?;
             tokio::time::sleep(duration).await;
             Ok(window.close())
         };

@@ -18,7 +18,7 @@ const REMOVED_FIELDS: List = List(("removed fields", ELEMENTS_MAX));
 impl Clock<'_> {
     pub(super) fn put_counter(self, out: &mut Writer, tag: u32, Counter(counts): &Counter) {
         out.list(tag, counts, |out, (actor, count)| {
-            self.put_count(out, *actor, count)
+            self.put_count(out, *actor, count);
         });
     }
 

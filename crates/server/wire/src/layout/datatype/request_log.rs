@@ -64,7 +64,7 @@ impl Clock<'_> {
         out.packed(4, log.entries().map(|entry| effects.index_of(&entry.effect)));
         let mut counters = Table::new();
         out.list(5, effects.items, |out, effect| {
-            self.put_effect(out, effect, counters.index_of(&effect.counters))
+            self.put_effect(out, effect, counters.index_of(&effect.counters));
         });
         out.list(6, counters.items, |out, paths| paths.put_fields(out));
     }

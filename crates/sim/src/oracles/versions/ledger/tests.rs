@@ -240,24 +240,24 @@ fn the_copy_on_a_members_outdated_disk_must_remain() {
 #[test]
 fn an_entry_may_count_twice_only_if_it_was_both_undeleted_and_revived() {
     let account = Account {
-        imported: 0b01_01_01_01,
-        undeleted: 0b01_01_00_01,
-        revived: 0b10_01_01_00,
+        imported: 0b1111,
+        undeleted: 0b1101,
+        revived: 0b1110,
         ..Account::default()
     };
-    assert_eq!(account.revived_beside_undelete(), 0b10_10_00_00);
+    assert_eq!(account.revived_beside_undelete(), 0b1100);
 }
 
 #[test]
 fn a_retry_may_count_twice_only_if_it_was_applied_apart_and_its_id_was_displaced() {
-    let all = 0b01_01_01_01;
+    let all = 0b1111;
     let account = Account {
         applied: all,
-        repeated: 0b01_01_01_00,
-        applied_apart: 0b01_01_00_01,
+        repeated: 0b1110,
+        applied_apart: 0b1101,
         ..Account::default()
     };
-    assert_eq!(account.forgotten_retries(1), 0b00_10_00_00);
+    assert_eq!(account.forgotten_retries(1), 0b0100);
     assert_eq!(account.forgotten_retries(2), 0);
 }
 
