@@ -46,7 +46,9 @@ def test_the_examples_of_the_manual_run(cluster):
 
 def test_the_recipes_of_the_manual_run(cluster):
     manual = (Path(__file__).parents[2] / "docs/use/conditions.md").read_text()
-    code, clients = re.subn(r'Client\(".*?"\)', "Client(nodes)", "".join(re.findall(r"```python\n(.*?)```", manual, re.DOTALL)))
+    code, clients = re.subn(
+        r'Client\(".*?"\)', "Client(nodes)", "".join(re.findall(r"```python\n(.*?)```", manual, re.DOTALL))
+    )
     assert clients == 1
     exec(code.replace('"counters"', '"limits"'), {"nodes": cluster.nodes})  # noqa: S102
 

@@ -54,14 +54,16 @@ fn escaped(text: &[u8], format: InputFormat) -> (u8, &[u8]) {
     match text {
         [] => (b'\\', text),
         [b'b', rest @ ..] => (0x08, rest),
-        [b'f', rest @ ..] => (0x0c, rest),
         [b'n', rest @ ..] => (b'\n', rest),
         [b'r', rest @ ..] => (b'\r', rest),
         [b't', rest @ ..] => (b'\t', rest),
-        [b'v', rest @ ..] => (0x0b, rest),
+        // The reader of rows hides escaped separators, quotes and line ends like this.
+        [b'X', code @ ..] => number(code, 16, 2),
         [b'0', rest @ ..] if format == InputFormat::Mysql => (0, rest),
         [b'Z', rest @ ..] if format == InputFormat::Mysql => (0x1a, rest),
         [other, rest @ ..] if format == InputFormat::Mysql => (*other, rest),
+        [b'f', rest @ ..] => (0x0c, rest),
+        [b'v', rest @ ..] => (0x0b, rest),
         [b'0'..=b'7', ..] => number(text, 8, 3),
         [b'x', digit, ..] if digit.is_ascii_hexdigit() => number(&text[1..], 16, 2),
         [other, rest @ ..] => (*other, rest),

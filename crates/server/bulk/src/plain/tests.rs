@@ -190,11 +190,11 @@ fn a_file_with_two_readings_stops_and_names_an_option_for_each() {
 
 #[test]
 fn the_text_format_has_the_escapes_of_postgresql_and_mysql() {
-    let file = "1\t\\\\N\n2\t\\N\n3\ta\\\tb\\\nc\\01\n4\t\"\\303\\xa9\\q\n\tno key\n\\.\n";
+    let file = "1\t\\\\N\n2\t\\N\n3\ta\\\tb\\\nc\\01\n4\t\"\\303\\xa9\\q\\X41\n\tno key\n\\.\n";
     let read = read(file, "--key-column id --columns id,t --format mysql").unwrap();
     assert_eq!(
         json!(read.column("t")),
-        json!(["\\N", null, "a\tb\nc\u{0}1", "\"303xa9q"])
+        json!(["\\N", null, "a\tb\nc\u{0}1", "\"303xa9qX41"])
     );
     assert_eq!(read.invalid.len(), 1);
 

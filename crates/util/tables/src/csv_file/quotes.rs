@@ -174,11 +174,12 @@ impl Quotes {
         false
     }
 
-    /// Replaces a separator, quote or line feed after a backslash by its code, which the parser takes for text.
+    /// Replaces a separator, quote or line feed after a backslash by `X` and its code, which the parser takes for text.
+    /// No format has that escape, but an `X` in the file is replaced too, so that none is mistaken for it.
     fn is_escaped(&mut self, byte: u8, scanned: &mut Vec<u8>) -> bool {
         let is_after_backslash = self.is_after_backslash;
         self.is_after_backslash = byte == b'\\' && !is_after_backslash;
-        let is_syntax = [self.separator, b'\n'].contains(&byte) || Some(byte) == self.quote;
+        let is_syntax = [self.separator, b'\n', b'X'].contains(&byte) || Some(byte) == self.quote;
         if byte == b'\r' && self.keeps_returns {
             if !is_after_backslash {
                 self.advance(b'\\');
@@ -191,7 +192,7 @@ impl Quotes {
         if byte == b'\n' {
             self.escaped_line_feeds.push(self.offset);
         }
-        let code = format!("x{byte:02x}");
+        let code = format!("X{byte:02x}");
         self.offset += code.len() as u64;
         scanned.extend(code.bytes());
         true
