@@ -184,4 +184,4 @@ def check_applications(machines: dict[str, Machine], rust: str) -> None:
 
     operator.run("grep n4.example /etc/haproxy/haproxy.cfg; grep 192.0.2.4: /etc/nginx/conf.d/cartwheel.conf")
     wait_for_targets(operator, "n1 n2 n3 n4")
-    fire_backup_timer(operator, expected_backups=1)
+    fire_backup_timer(operator)

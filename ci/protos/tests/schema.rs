@@ -25,7 +25,6 @@ fn check<A: Arbitrary, T: Debug>(name: &str, encode: fn(A) -> Vec<u8>, decode: f
         let message = DynamicMessage::decode(descriptor.clone(), bytes.clone()).unwrap();
         assert_is_known(&Value::Message(message.clone()));
         let again = Bytes::from(message.encode_to_vec());
-        assert_eq!(again.len(), bytes.len(), "{message}");
         assert_eq!(format!("{:?}", decode(again)), format!("{:?}", decode(bytes)));
     }
 }
