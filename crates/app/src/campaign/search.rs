@@ -58,7 +58,9 @@ impl Campaign<'_> {
         let may_end =
             || has_failed.load(Ordering::Relaxed) || summary.lock().may_end_early(self.subject.definition());
         let seeds = plan.own_seeds().skip(1);
-        let seeds = seeds.take_while(|_| !(self.subject.is_stopped() || plan.is_over() && may_end()));
+        let is_broken = || self.settings.keeps_going && self.subject.breakdown().is_some();
+        let seeds =
+            seeds.take_while(|_| !(self.subject.is_stopped() || is_broken() || plan.is_over() && may_end()));
 
         let threads = (1..self.settings.threads).map(|_| self.subject);
         let others = threads.chain(self.subject.workers());
@@ -90,6 +92,17 @@ impl Campaign<'_> {
     /// Shrinks and saves the lowest seed of each kind of failure. They share the time for that, and only the first gets
     /// a page.
     fn explain_each_kind(&self, failures: Vec<Outcome>, passed: usize) -> Box<Failure> {
+        // A program that has broken the protocol fails all later runs, so the counts would mean nothing.
+        if let Some(why) = failures.iter().find_map(|failed| self.breakdown_in(failed)) {
+            let others = failures
+                .iter()
+                .filter(|failed| self.breakdown_in(failed).is_none());
+            return match &Vec::from_iter(others.map(|failed| failed.report.seed))[..] {
+                [] => why.into(),
+                seeds => format!("{why}\n{}", row("also failed", format!("seeds {}", list(seeds)))).into(),
+            };
+        }
+
         let failed = failures.len();
         let groups = self.group(failures);
         let head = format!(
