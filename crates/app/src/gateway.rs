@@ -26,6 +26,7 @@ use cartwheel_riak::pb::preference_list;
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve;
 use cartwheel_sim::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
+use cartwheel_sim::index::{ClientIndex, NodeIndex};
 
 pub use self::changes::{Change, Changes, Position};
 use self::changes::{LateWrites, Positions};
@@ -515,7 +516,10 @@ impl<'a> Gateway<'a> {
     /// cut, the client gets no reply at all.
     fn try_round_trip(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket) -> Option<u64> {
         let served = self.requests.get_mut(&ticket)?;
-        match cluster.link(served.client, served.node) {
+        match cluster.link(
+            ClientIndex::from_position(served.client),
+            NodeIndex::new(served.node),
+        ) {
             Link::Open(ns) => return Some(ns),
             Link::Refused(ns) => {
                 let reply = if served.has_reached_node {

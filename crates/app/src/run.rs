@@ -18,6 +18,7 @@ use cartwheel_core::bucket::{Props, TypeError};
 use cartwheel_core::listing::{Entry, Indexer};
 use cartwheel_core::membership::PlanError;
 use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
+use cartwheel_sim::index::{ClientIndex, NodeIndex};
 use cartwheel_sim::scenario::AppVisit;
 use cartwheel_sim::{Observers, ScenarioFile};
 
@@ -192,7 +193,8 @@ fn known_nodes(scenario: &ScenarioFile) -> Vec<Vec<u32>> {
     let sites = scenario.sites();
     let founders = 0..scenario.cluster.nodes;
     let of_client = |client: usize| {
-        let is_near = |node: &u32| sites.zone_of_node(*node as usize) == sites.zone_of_client(client);
+        let zone = sites.zone_of_client(ClientIndex::from_position(client));
+        let is_near = |node: &u32| sites.zone_of_node(NodeIndex::new(*node)) == zone;
         let has_near_nodes = founders.clone().any(|node| is_near(&node));
         let mut nodes: Vec<u32> = founders
             .clone()
@@ -518,7 +520,7 @@ impl Run<'_> {
             SETUP | CHECK => {}
             _ => {
                 cluster.count_visit(is_done);
-                cluster.resume(client);
+                cluster.resume(ClientIndex::from_position(client));
             }
         }
     }

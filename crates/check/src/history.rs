@@ -10,6 +10,11 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct WriteId(pub u64);
 
+impl WriteId {
+    /// Stands for the writer of a value that no client has written. Real IDs start at 1.
+    pub const UNKNOWN: Self = Self(0);
+}
+
 impl fmt::Display for WriteId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "w{}", self.0)

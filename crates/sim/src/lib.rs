@@ -54,7 +54,7 @@ pub use report::timeline::TimelineEntry;
 pub use run::{NodeStep, Observers, StepCause, Totals, application, replay};
 pub use scenario::{Invariant, ScenarioError, ScenarioFile, latency};
 pub use search::{fuzz, museum, saved_runs, shrink, swarm, triage};
-pub use util::{parallel, words};
+pub use util::{index, parallel, words};
 pub use world::nemesis;
 
 /// Whether the simulator was compiled with optimizations.

@@ -93,7 +93,7 @@ use self::versions::reaped_tombstones::ReapedTombstones;
 use self::versions::siblings::SiblingOracle;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::{join, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Loss;

@@ -46,7 +46,7 @@ use crate::scenario::DiskSpeeds;
 use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
 use crate::trace::Recording;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::workload::Clients;
 use crate::workload::application::AppInput;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -205,7 +205,7 @@ impl<'a> Simulator<'a> {
             self.notify_application(0, AppInput::Start);
         } else {
             self.load_keys();
-            for client in 0..self.clients.clients() {
+            for client in ClientIndex::all(self.clients.clients()) {
                 let next = self.clients.think(client, 0);
                 self.schedule_client(client, next);
             }

@@ -1,6 +1,6 @@
 //! Small types and formatting that all layers use.
 
+pub mod index;
 pub(crate) mod lookup;
-pub(crate) mod node_index;
 pub mod parallel;
 pub mod words;

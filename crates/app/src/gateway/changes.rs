@@ -9,6 +9,7 @@ use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::version::{Expiry, Value};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_sim::application::{AppInput, Cluster, Ticket};
+use cartwheel_sim::index::{ClientIndex, NodeIndex};
 
 use super::is_answer;
 use crate::program::{CHECK, Task};
@@ -115,7 +116,7 @@ pub struct LateWrites {
 
 struct LateWrite {
     /// The client and the node. Only the same node recognizes a repeated update.
-    ends: (usize, u32),
+    ends: (ClientIndex, NodeIndex),
     write: (RequestId, Key, ClientOp),
     call: CallId,
     attempts: u32,
@@ -129,7 +130,7 @@ impl LateWrites {
     pub fn begin(
         &mut self,
         cluster: &mut Cluster<'_, '_>,
-        ends: (usize, u32),
+        ends: (ClientIndex, NodeIndex),
         write: (RequestId, Key, ClientOp),
     ) {
         let ticket = LATE + self.count;

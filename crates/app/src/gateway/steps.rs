@@ -5,6 +5,7 @@ use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_riak::serve::{self, Step};
 use cartwheel_sim::application::{AppInput, AttemptFailure, Cluster, Ticket};
+use cartwheel_sim::index::{ClientIndex, NodeIndex};
 
 use super::node::{Answered, ListingResult};
 use super::visit_faults::Injection;
@@ -106,7 +107,8 @@ impl Gateway<'_> {
             served.expected = self.acknowledged.of(&key);
         }
 
-        let call = cluster.execute(ticket, (client, node), (request, key.clone(), op), timeout);
+        let ends = (ClientIndex::from_position(client), NodeIndex::new(node));
+        let call = cluster.execute(ticket, ends, (request, key.clone(), op), timeout);
         served.call = Some((call, key));
         served.has_returned = true;
     }
@@ -118,8 +120,8 @@ impl Gateway<'_> {
             cluster.newest(&key)
         } else {
             self.faults.on_acknowledged(client);
-            self.late_writes
-                .begin(cluster, (client, node), (request, key, op));
+            let ends = (ClientIndex::from_position(client), NodeIndex::new(node));
+            self.late_writes.begin(cluster, ends, (request, key, op));
             Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new())
         };
         let result = Ok(serve::Reply {

@@ -2,6 +2,7 @@
 
 use cartwheel_core::{AdminOp, Status};
 use cartwheel_sim::application::Cluster;
+use cartwheel_sim::index::ClientIndex;
 
 use super::{PREPARATION, Run, SECOND_NS, VISIT_NS_MAX};
 
@@ -56,7 +57,7 @@ impl Run<'_> {
         self.waiting = None;
         if !needs_setup {
             for client in 0..self.clocks.len() {
-                cluster.resume(client);
+                cluster.resume(ClientIndex::from_position(client));
             }
         }
         needs_setup

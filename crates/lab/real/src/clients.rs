@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use cartwheel_check::{Exemption, Failure, WriteId};
 use cartwheel_core::{ClientError, ClientOp, Key, Quorum};
 use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::index::{ClientIndex, KeyIndex};
 use cartwheel_sim::scenario::{ClusterSpec, Span};
 use cartwheel_sim::streams::Streams;
 use cartwheel_sim::workload::{Clients, NextStep, OutgoingRequest};
@@ -54,8 +55,9 @@ pub struct State {
 
 impl State {
     /// Returns the keys to which a client has sent a write, each with its index among all keys.
-    pub fn written_keys(&self) -> Vec<(usize, Key)> {
-        let keys = self.clients.keys().iter().cloned().enumerate();
+    pub fn written_keys(&self) -> Vec<(KeyIndex, Key)> {
+        let keys = self.clients.keys();
+        let keys = KeyIndex::all(keys.len()).zip(keys.iter().cloned());
         keys.filter(|(_, key)| self.written.contains(key)).collect()
     }
 
@@ -118,7 +120,7 @@ impl ClientTasks {
     pub async fn load_keys(&mut self) {
         let mut loaders = JoinSet::new();
         let clients = self.state().clients.clients();
-        for client in 0..clients.min(LOADERS_MAX) {
+        for client in ClientIndex::all(clients.min(LOADERS_MAX)) {
             if self.state().clients.has_key_to_load(client) {
                 loaders.spawn(self.clone().run_loader(client));
             }
@@ -127,12 +129,12 @@ impl ClientTasks {
         self.started_at = Instant::now();
     }
 
-    async fn run_loader(self, client: usize) {
+    async fn run_loader(self, client: ClientIndex) {
         let time_limit = self.cluster.request_timeout.duration() + RESPONSE_TIME;
         while self.state().clients.has_key_to_load(client) {
             let mut next = NextStep::Ask(self.state().clients.begin(client, 0));
             while let NextStep::Ask(ask) = next {
-                let outcome = http::send(self.nodes[ask.node], &ask, time_limit).await;
+                let outcome = http::send(self.nodes[ask.node.position()], &ask, time_limit).await;
                 let mut state = self.state();
                 state.written.insert(ask.key);
                 state.record_versions(outcome.versions);
@@ -147,7 +149,7 @@ impl ClientTasks {
         let mut state = self.state();
         let mut tasks = JoinSet::new();
         // Clients take the first arrivals in client order.
-        for client in 0..state.clients.clients() {
+        for client in ClientIndex::all(state.clients.clients()) {
             let first = state.clients.think(client, 0);
             tasks.spawn(self.clone().run_client(client, 0, first));
         }
@@ -186,7 +188,7 @@ impl ClientTasks {
 
     /// Runs one client. A visit counts from its due time, so open-loop rows have the same times as in the
     /// simulator.
-    async fn run_client(self, client: usize, mut now_ns: u64, mut next: NextStep) {
+    async fn run_client(self, client: ClientIndex, mut now_ns: u64, mut next: NextStep) {
         let mut added = JoinSet::new();
         loop {
             let ask = match next {
@@ -255,14 +257,14 @@ impl ClientTasks {
     }
 
     /// Makes one attempt. Returns its end time and the client's next step.
-    async fn send(&self, client: usize, ask: OutgoingRequest) -> (u64, NextStep) {
+    async fn send(&self, client: ClientIndex, ask: OutgoingRequest) -> (u64, NextStep) {
         if let ClientOp::Put { .. } = ask.op {
             self.state().written.insert(ask.key.clone());
         }
 
         let sent_ns = self.now_ns();
         let time_limit = ask.timeout.unwrap_or(self.cluster.request_timeout).duration() + RESPONSE_TIME;
-        let exchange = http::send(self.nodes[ask.node], &ask, time_limit);
+        let exchange = http::send(self.nodes[ask.node.position()], &ask, time_limit);
         let crash = async {
             match ask.crash_after.map(Span::duration) {
                 Some(after) => sleep(after).await,
@@ -284,7 +286,7 @@ impl ClientTasks {
 
     fn on_outcome(
         &self,
-        client: usize,
+        client: ClientIndex,
         ask: &OutgoingRequest,
         sent_ns: u64,
         outcome: Outcome,
@@ -293,7 +295,7 @@ impl ClientTasks {
         // Read the clock under the lock, so that rows are ordered by end time.
         let now_ns = self.now_ns();
         if let Some(Ok(_)) = outcome.result {
-            state.successes.push((ask.node as u32 + 1, sent_ns));
+            state.successes.push((ask.node.number(), sent_ns));
         } else if let Some(failure) = self.failure(ask, &outcome) {
             state.clients.explain_failure(client, failure);
         }

@@ -7,6 +7,7 @@ use cartwheel_check::{
     Copies, Copy, Explanations, History, Observations, Verdict, check_history, judge_guarantees,
 };
 use cartwheel_node::{ClusterReport, MemberState, PartitionReport, Report as Status};
+use cartwheel_sim::index::NodeIndex;
 use tokio::time::{Instant, sleep};
 
 use crate::clients::ClientTasks;
@@ -239,10 +240,12 @@ async fn read_written_keys(
             .map_err(PlayError::machine("reading the final state"))?;
         let versions = tagged_versions.iter().map(|(write, _)| *write).collect();
         client_tasks.state().record_versions(tagged_versions);
-        client_tasks
-            .state()
-            .clients
-            .add_final_read(index, number, client_tasks.now_ns(), &answer);
+        client_tasks.state().clients.add_final_read(
+            index,
+            NodeIndex::from_position(number),
+            client_tasks.now_ns(),
+            &answer,
+        );
 
         let copy = Copy {
             node: node.name.clone(),

@@ -16,6 +16,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 use cartwheel_http::{Connection, versions};
+use cartwheel_sim::index::NodeIndex;
 use cartwheel_sim::workload::{OutgoingRequest, write_id};
 use http::header::{ACCEPT, CONTENT_TYPE, ETAG, HOST};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -120,7 +121,7 @@ pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<(Answer, Vec<(W
     });
     let request = RequestId(0);
     let ask = OutgoingRequest {
-        node: 0,
+        node: NodeIndex::FIRST,
         request,
         key: key.clone(),
         op,

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::index::{ClientIndex, NodeIndex};
 use cartwheel_sim::scenario::{Latency, Sites};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -66,7 +67,7 @@ impl Places {
         let sites = scenario.sites();
         let nodes = scenario.cluster.nodes + scenario.cluster.spares;
         for (from, to) in (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to))) {
-            let distance = fixed(sites.between_nodes(from as usize, to as usize));
+            let distance = fixed(sites.between_nodes(NodeIndex::new(from), NodeIndex::new(to)));
             if distance.is_zero() {
                 continue;
             }
@@ -94,8 +95,8 @@ impl Places {
     /// if the request or the response is lost.
     pub async fn carry<T>(
         &self,
-        client: usize,
-        node: usize,
+        client: ClientIndex,
+        node: NodeIndex,
         time_limit: Duration,
         exchange: impl Future<Output = T>,
     ) -> Option<T> {
@@ -120,8 +121,10 @@ impl Places {
         None
     }
 
-    fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.faults.of((from as u32, to as u32)).contains(&LinkFault::Cut)
+    fn is_cut(&self, from: NodeIndex, to: NodeIndex) -> bool {
+        self.faults
+            .of((from.index(), to.index()))
+            .contains(&LinkFault::Cut)
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cartwheel_node::MemberState;
 use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::index::NodeIndex;
 use cartwheel_sim::latency::Latency;
 use cartwheel_sim::scenario::{Fault, FaultKind, Span};
 use cartwheel_sim::streams::{Component, Streams};
@@ -175,7 +176,7 @@ impl<'a> Runner<'a> {
             self.client_tasks
                 .state()
                 .clients
-                .learn_members(positions.collect());
+                .learn_members(positions.map(NodeIndex::from_position).collect());
         }
     }
 

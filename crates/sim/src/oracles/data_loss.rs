@@ -7,7 +7,7 @@ use cartwheel_core::Key;
 
 use super::Oracle;
 use super::evidence::destroyed_writes::HitKeys;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::changes::has_seen;
 use crate::workload::{Clients, WriteSet};
 use crate::world::cluster_snapshot::ClusterSnapshot;

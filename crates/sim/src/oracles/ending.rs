@@ -13,7 +13,7 @@ use super::Oracle;
 use super::membership::placement::PlacementOracle;
 use crate::report::{NO_LOST_ACK, Violations};
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {

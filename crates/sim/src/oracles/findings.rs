@@ -10,7 +10,7 @@ use cartwheel_core::version::Policy;
 use super::evidence::one_value::{Missing, OneValueBuckets};
 use crate::report::Violations;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// Starts building a violation observed at `node` at `at_ns`.
 pub fn found(kind: ViolationKind, node: NodeId, at_ns: u64) -> Violation {

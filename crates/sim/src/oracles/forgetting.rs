@@ -19,7 +19,11 @@ impl Oracle {
     ) {
         self.fences.forget();
 
-        for (key, floor) in obsolete.floors.iter().map(|(key, floor)| (&keys[*key], *floor)) {
+        for (key, floor) in obsolete
+            .floors
+            .iter()
+            .map(|(key, floor)| (&keys[key.position()], *floor))
+        {
             self.regular_reads.forget_before(key, floor);
             self.overlap.forget_writes_before(key, floor);
             self.handoff.forget_before(key, floor);

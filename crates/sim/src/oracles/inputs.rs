@@ -7,7 +7,7 @@ use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Input};
 
 use super::requests::quorum::ReplicaReply;
 use super::{Oracle, requested_needs};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {

@@ -1,7 +1,7 @@
 //! The checks that run periodically, instead of after an event.
 
 use super::Oracle;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 const INSPECTION_INTERVAL_NS: u64 = 250_000_000;

@@ -13,7 +13,7 @@ use cartwheel_core::version::{Actor, Siblings, Value, Version};
 
 use super::Oracle;
 use super::evidence::stale_disks::DiskState;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::changes::has_seen;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 

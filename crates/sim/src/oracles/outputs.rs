@@ -17,7 +17,7 @@ use super::requests::quorum::needs::QuorumNeeds;
 use super::requests::quorum::{self, PendingPut};
 use crate::oracles::evidence::facts::KeyFact;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 

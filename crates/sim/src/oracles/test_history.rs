@@ -11,6 +11,7 @@ use crate::run::{Observers, Simulator};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{NetworkSpec, Sites};
 use crate::streams::Streams;
+use crate::util::index::{ClientIndex, KeyIndex};
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::{ClusterSnapshot, Rings};
 use crate::world::event_queue::EventQueue;
@@ -90,9 +91,11 @@ impl TestHistory {
     }
 
     pub fn write(&mut self, seen: &[WriteId]) -> WriteId {
-        let id = self.truth.begin(0, &seen.iter().copied().collect(), true);
+        let id = self
+            .truth
+            .begin(KeyIndex::FIRST, &seen.iter().copied().collect(), true);
         self.truth.set_request(id, RequestId(id.0.into()));
-        self.truth.set_client(id, 1);
+        self.truth.set_client(id, ClientIndex::new(1));
         id
     }
 

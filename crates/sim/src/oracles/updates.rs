@@ -18,7 +18,7 @@ use super::versions::siblings::{has_stray_copy, pruned_dots};
 use super::versions::version_with;
 use crate::oracles::versions::reaped_tombstones::Merge;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;

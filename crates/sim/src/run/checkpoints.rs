@@ -28,7 +28,7 @@ use crate::report::Violations;
 use crate::run::ending::final_reads::FinalReads;
 use crate::scenario::counter::Counter;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{KeyIndex, NodeIndex};
 use crate::util::words::seconds;
 use crate::workload::{Clients, Obsolete, Truth};
 use crate::world::copies::Payload;
@@ -63,7 +63,7 @@ struct Checkpoint {
     /// The number of requests that each client had started at `at_ns`.
     requests_begun: Vec<u64>,
     /// For each key, the position of the oldest write whose fate is undecided.
-    floors: BTreeMap<usize, usize>,
+    floors: BTreeMap<KeyIndex, usize>,
     /// The data type updates that all copies contained.
     settled_changes: BTreeSet<RequestId>,
 }
@@ -96,12 +96,12 @@ impl Checkpoint {
         // The last write to a reaped key may have lost on timestamp to an earlier delete that is no longer on
         // any disk.
         checkpoint.floors.retain(|key, _| {
-            let key = &run.clients.keys()[*key];
+            let key = run.clients.key(*key);
             states.contains_key(key) || run.oracle.findings.one_value.period(key).is_none()
         });
 
         for (key, state) in run.clients.earlier_reads().filter(|(_, state)| !state.is_empty()) {
-            states.entry(&run.clients.keys()[key]).or_default().push(state);
+            states.entry(run.clients.key(key)).or_default().push(state);
         }
         checkpoint.settled_changes = run.oracle.data_types.settled(truth, &states);
         checkpoint
@@ -184,7 +184,7 @@ impl Checkpoint {
         let until_ns = run.clients.overwritten_until_ns(|key| {
             let disks = run.nodes.iter().flat_map(|process| process.disks());
             let oldest = disks
-                .flat_map(|disk| truth.of_siblings(disk.read(&keys[key])))
+                .flat_map(|disk| truth.of_siblings(disk.read(&keys[key.position()])))
                 .min();
             truth.known_to(oldest.into_iter())
         });
@@ -192,7 +192,7 @@ impl Checkpoint {
         for write in run.clients.history().acked() {
             if let Some(key) = truth.key_of(write.id)
                 && until_ns.get(&key).is_some_and(|ns| *ns < write.ended_ns)
-                && one_value.contains(&keys[key])
+                && one_value.contains(&keys[key.position()])
             {
                 self.keep(truth, write.id);
             }
@@ -340,7 +340,7 @@ impl Checkpoints {
         &mut self,
         run: &mut Evidence<'_>,
         obsolete: &Obsolete,
-        states: &BTreeMap<usize, Siblings>,
+        states: &BTreeMap<KeyIndex, Siblings>,
         undone: &BTreeSet<WriteId>,
     ) {
         let truth = run.clients.truth();
@@ -375,14 +375,14 @@ impl Checkpoints {
     }
 }
 
-fn states_of_affected_keys(run: &Evidence<'_>, obsolete: &Obsolete) -> BTreeMap<usize, Siblings> {
+fn states_of_affected_keys(run: &Evidence<'_>, obsolete: &Obsolete) -> BTreeMap<KeyIndex, Siblings> {
     let changed = run
         .clients
         .truth()
         .changes()
         .iter()
         .filter(|(change, _)| obsolete.changes.contains(&change.request));
-    let mut keys: BTreeSet<usize> = obsolete.floors.keys().copied().collect();
+    let mut keys: BTreeSet<KeyIndex> = obsolete.floors.keys().copied().collect();
     keys.extend(changed.map(|(change, _)| change.key));
     keys.into_iter()
         .map(|key| (key, run.state_on_disks(key)))
@@ -390,14 +390,14 @@ fn states_of_affected_keys(run: &Evidence<'_>, obsolete: &Obsolete) -> BTreeMap<
 }
 
 /// Presents each key's merged state to the checker as its only copy.
-fn as_single_copies(clients: &Clients, states: &BTreeMap<usize, Siblings>) -> Copies {
+fn as_single_copies(clients: &Clients, states: &BTreeMap<KeyIndex, Siblings>) -> Copies {
     let mut copies = Copies::new();
     for (key, state) in states {
         let copy = Copy {
             node: "all nodes".into(),
             versions: clients.truth().of_siblings(state).collect(),
         };
-        copies.insert(clients.keys()[*key].to_string(), vec![copy]);
+        copies.insert(clients.key(*key).to_string(), vec![copy]);
     }
     copies
 }

@@ -17,13 +17,13 @@ use super::Simulator;
 use crate::report::Feature;
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::workload::{AttemptFailure, NextStep, OutgoingRequest};
 use crate::world::event_queue::Event;
 use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 
 impl Simulator<'_> {
-    pub fn begin_visit(&mut self, client: usize) {
+    pub fn begin_visit(&mut self, client: ClientIndex) {
         let now_ns = self.queue.now();
         let may_begin = self.queue.is_fault_phase() || self.clients.has_late_visit(client, now_ns);
         if self.host.is_some() {
@@ -56,9 +56,9 @@ impl Simulator<'_> {
         }
     }
 
-    pub fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
+    pub fn send_request(&mut self, client: ClientIndex, ask: OutgoingRequest) -> CallId {
         let call = self.calls.next_id();
-        let node = NodeIndex::from_position(ask.node);
+        let node = ask.node;
         let seed = self
             .queue
             .seed(EventPlace::Request { node }, Subject::key(&ask.key));
@@ -114,7 +114,7 @@ impl Simulator<'_> {
 
     fn carry_request(
         &mut self,
-        client: usize,
+        client: ClientIndex,
         node: NodeIndex,
         request: ClientRequest,
         arrives_ns: u64,
@@ -244,7 +244,7 @@ impl Simulator<'_> {
         self.schedule_client(client, next);
     }
 
-    pub fn schedule_client(&mut self, client: usize, next: NextStep) {
+    pub fn schedule_client(&mut self, client: ClientIndex, next: NextStep) {
         self.measure_finished_request();
         match next {
             NextStep::Ask(ask) => match self.clients.take_backoff_ns(client) {
@@ -286,13 +286,13 @@ impl Simulator<'_> {
     }
 
     /// Removes a call whose client has stopped waiting. Its node may still be working on it.
-    fn abandon_call(&mut self, call: CallId) -> Option<usize> {
+    fn abandon_call(&mut self, call: CallId) -> Option<ClientIndex> {
         let Call { client, .. } = self.calls.remove(call)?;
         self.note_abandoned_attempt(client);
         Some(client)
     }
 
-    fn note_abandoned_attempt(&mut self, client: usize) {
+    fn note_abandoned_attempt(&mut self, client: ClientIndex) {
         let timeout_ns = self.clients.ask(client).timeout.map_or(0, Span::ns);
         self.checkpoints.note_abandoned_attempt(timeout_ns);
     }
@@ -352,7 +352,7 @@ impl Simulator<'_> {
         let number = self.calls.listings.begun();
         let members = self.clients.router.members();
         let nodes = members.len() as u64;
-        let node = NodeIndex::from_position(members[(number % nodes) as usize]);
+        let node = members[(number % nodes) as usize];
         let call = self.calls.next_id();
         let mut query = listings::query(self.scenario, number / nodes);
         if number % 7 >= 5 {

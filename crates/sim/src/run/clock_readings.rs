@@ -6,7 +6,7 @@
 use cartwheel_core::{ClockReading, Input};
 
 use crate::run::Simulator;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::clock::{ClockEvent, Measurement};
 use crate::world::event_queue::Event;
 

@@ -19,7 +19,7 @@ use crate::run::observers::{NodeStep, StepCause};
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Trigger;
 use crate::streams::Component;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::Event;
 
 impl Simulator<'_> {

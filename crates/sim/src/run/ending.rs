@@ -21,7 +21,7 @@ use self::pace::Pace;
 use self::pending_work::{Work, WorkKind, work_in_cluster};
 use super::Simulator;
 use crate::scenario::DiskSpec;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{KeyIndex, NodeIndex};
 use crate::world::event_queue::Event;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -272,17 +272,17 @@ impl Simulator<'_> {
                 r,
                 ..ReadOptions::default()
             };
-            self.read_key(call, node, key, options);
+            self.read_key(call, node, KeyIndex::from_position(key), options);
         }
     }
 
-    fn read_key(&mut self, call: CallId, node: NodeIndex, key: usize, options: ReadOptions) {
+    fn read_key(&mut self, call: CallId, node: NodeIndex, key: KeyIndex, options: ReadOptions) {
         self.rest.reads += 1;
         self.rest.pace.begin(call);
 
         // Client request IDs never get this high.
         let request = RequestId(u128::MAX - u128::from(self.rest.reads));
-        let key = self.clients.keys()[key].clone();
+        let key = self.clients.key(key).clone();
         let op = ClientOp::Get(options);
         self.handle(
             node,

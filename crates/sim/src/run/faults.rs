@@ -19,7 +19,7 @@ use crate::scenario::Span;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nemesis::Nemesis;
 use crate::world::nemesis::coinciding::{Beginning, Hazard};

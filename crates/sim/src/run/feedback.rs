@@ -9,7 +9,7 @@ use cartwheel_core::read_policy::ReadPolicy;
 
 use crate::run::Simulator;
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::network::PendingRequests;
 use crate::world::nodes::process::Process;
 

@@ -39,7 +39,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::workload::Clients;
 use crate::world::event_queue::Origin;
 use crate::world::event_queue::event_seeds::EventSeeds;
@@ -69,10 +69,10 @@ enum Event {
         input: NodeInput,
     },
     Visit {
-        client: usize,
+        client: ClientIndex,
     },
     Attempt {
-        client: usize,
+        client: ClientIndex,
         crash_after_ns: Option<u64>,
     },
     Arrival {
@@ -180,7 +180,7 @@ impl<'a> Run<'a> {
 
     fn begin(&mut self) {
         self.bootstrap_groups();
-        for client in 0..self.clients.clients() {
+        for client in ClientIndex::all(self.clients.clients()) {
             let next = self.clients.think(client, 0);
             self.continue_client(client, next);
         }

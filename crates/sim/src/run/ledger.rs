@@ -26,7 +26,7 @@ use crate::report::states::State;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, Span};
 use crate::streams::{Component, Stream, Streams};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::AttemptFailure;
 use crate::workload::changes::padded;
 use crate::workload::entries::{self, ENTRIES_MAX};

@@ -21,7 +21,7 @@ use crate::oracles::codecs::{self, Origin};
 use crate::report::Traffic;
 use crate::run::Simulator;
 use crate::scenario::counter::Counter;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::Event;
 use crate::world::network::Segment;
 use crate::world::network::links::{Connection, Ends, Link, LinkOracle, Tracked};

@@ -27,7 +27,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::share;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::{EventQueue, Origin};
 use crate::world::nodes::Nodes;
 

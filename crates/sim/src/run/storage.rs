@@ -13,7 +13,7 @@ use crate::run::faults::target::FaultTarget;
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::streams::Draws;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::device::{Job, Work, latency_of};
 use crate::world::disk::errors::ErrorRate;
 use crate::world::disk::indexer;

@@ -18,7 +18,7 @@ use crate::run::faults::Faults;
 use crate::run::observers::meter::Meter;
 use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{KeyIndex, NodeIndex};
 use crate::workload::Clients;
 use crate::world::event_queue::EventQueue;
 use crate::world::network::Network;
@@ -96,7 +96,7 @@ impl Evidence<'_> {
     }
 
     pub(crate) fn note_lost(&mut self, lost: &[LostWrite]) {
-        let key_of = |write| Some(self.clients.keys()[self.clients.truth().key_of(write)?].clone());
+        let key_of = |write| Some(self.clients.key(self.clients.truth().key_of(write)?).clone());
         self.oracle.note_lost(self.queue.now(), lost, key_of);
     }
 
@@ -153,12 +153,15 @@ impl Evidence<'_> {
         let truth = self.clients.truth();
         let keys = self.clients.keys();
         let until_ns = self.clients.overwritten_until_ns(|key| {
-            let copies = copies.get(&keys[key].to_string()).into_iter().flatten();
+            let copies = copies
+                .get(&keys[key.position()].to_string())
+                .into_iter()
+                .flatten();
             let mut survivors = truth.known_to(copies.flat_map(|copy| &copy.versions).copied());
             // A delete survives the reaping of its tombstone.
             survivors.join(&self.oracle.reaped_tombstones().shown_by(
                 truth,
-                &keys[key],
+                &keys[key.position()],
                 &Siblings::default(),
             ));
             survivors
@@ -168,7 +171,7 @@ impl Evidence<'_> {
         let overwritten = lost.extract_if(.., |LostWrite { write, .. }| {
             if let Some((_, dropped_ns)) = drops.replacement(write.id)
                 && let Some(key) = truth.key_of(write.id)
-                && let Some(period) = self.oracle.findings.one_value.period(&keys[key])
+                && let Some(period) = self.oracle.findings.one_value.period(&keys[key.position()])
             {
                 dropped_ns >= *period.start()
                     && until_ns.get(&key).is_some_and(|ns| write.ended_ns <= *ns)
@@ -242,7 +245,7 @@ impl Evidence<'_> {
         observations.final_listings = final_listings;
         let histories = self.clients.take_key_histories().into_iter().enumerate();
         observations.keys = histories
-            .map(|(key, history)| self.with_kind(key, history))
+            .map(|(key, history)| self.with_kind(KeyIndex::from_position(key), history))
             .collect();
         judge_guarantees(&observations)
     }
@@ -253,9 +256,9 @@ impl Evidence<'_> {
 
     /// Marks `history` as single-valued if its bucket was. The kind is checked first, because `key` is an
     /// index into the clients' keys only for a history of plain values.
-    fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
+    fn with_kind(&self, key: KeyIndex, mut history: KeyHistory) -> KeyHistory {
         if history.kind == KeyKind::Siblings
-            && let Some(period) = self.oracle.findings.one_value.period(&self.clients.keys()[key])
+            && let Some(period) = self.oracle.findings.one_value.period(self.clients.key(key))
         {
             history.kind = KeyKind::OneValue(period);
         }
@@ -328,8 +331,8 @@ impl Evidence<'_> {
 
     /// Returns all versions of a key on any disk, except those that a stale disk kept after their delete was
     /// reaped.
-    pub(crate) fn state_on_disks(&self, key: usize) -> Siblings {
-        let key = &self.clients.keys()[key];
+    pub(crate) fn state_on_disks(&self, key: KeyIndex) -> Siblings {
+        let key = self.clients.key(key);
         let truth = self.clients.truth();
         let states = self
             .nodes
@@ -349,7 +352,7 @@ impl Evidence<'_> {
     }
 
     /// Checks the guarantees for the keys of `states`, as if those were their final reads.
-    pub(crate) fn check_keys(&mut self, states: &BTreeMap<usize, Siblings>) -> Judgement {
+    pub(crate) fn check_keys(&mut self, states: &BTreeMap<KeyIndex, Siblings>) -> Judgement {
         let mut observations = self.observations();
         for (key, state) in states {
             let histories =

@@ -15,7 +15,7 @@ use super::ClusterSpec;
 use super::key_error::{KeyError, beyond_limit, invalid};
 use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 impl ScenarioFile {
     /// Returns the ring that the founding members start with. Each node's ID is its number.

@@ -8,6 +8,7 @@ use super::key_error::{KeyError, invalid};
 use super::load::VALUE_BYTES_MAX;
 use super::{ArrivalSpec, KindSpec, Latency, Mix, ScenarioFile};
 use crate::streams::{Component, Stream, Streams};
+use crate::util::index::KeyIndex;
 
 const GIB: f64 = (1_u64 << 30) as f64;
 const MEMORY_GIB_MAX: f64 = 16.0;
@@ -113,7 +114,8 @@ impl ScenarioFile {
         let workload = &self.workload;
         let median = workload.value_bytes.unwrap_or(0);
         if let Some(file) = &workload.request_file {
-            let sizes = (0..file.key_count() as usize).map(|key| file.first_size(key).unwrap_or(median));
+            let sizes =
+                KeyIndex::all(file.key_count() as usize).map(|key| file.first_size(key).unwrap_or(median));
             return sizes.map(f64::from).sum::<f64>() / f64::from(file.key_count());
         }
 

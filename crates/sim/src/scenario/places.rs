@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::key_error::{KeyError, invalid};
 use super::{Latency, PublishedLatencies};
 use crate::scenario::file::ScenarioFile;
+use crate::util::index::{ClientIndex, NodeIndex};
 
 /// A `[[zone]]` section. Nodes and clients that no zone lists are assigned round-robin.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -27,14 +28,14 @@ pub struct ZoneSpec {
     pub latency_to: BTreeMap<String, Latency>,
 }
 
-/// The zones of all nodes and clients in a scenario. Nodes, clients and zones are numbered from 0 here.
+/// The zones of all nodes and clients in a scenario. Zones are numbered from 0 here.
 #[derive(Clone, Debug, Default)]
 pub struct Sites {
     names: Vec<String>,
     of_node: Vec<usize>,
     of_client: Vec<usize>,
     /// The node next to each client, if its zone has a founding member.
-    neighbours: Vec<Option<usize>>,
+    neighbours: Vec<Option<NodeIndex>>,
     between_zones: Option<Latency>,
     /// The entries of `latency_to`, by the zones at both ends.
     routes: BTreeMap<(usize, usize), Latency>,
@@ -42,42 +43,46 @@ pub struct Sites {
 
 impl Sites {
     /// Returns the name of the node's zone, or `None` in a scenario without zones.
-    pub fn zone_of_node(&self, node: usize) -> Option<&str> {
-        self.names.get(*self.of_node.get(node)?).map(String::as_str)
+    pub fn zone_of_node(&self, node: NodeIndex) -> Option<&str> {
+        self.names
+            .get(*self.of_node.get(node.position())?)
+            .map(String::as_str)
     }
 
     /// Returns the name of the client's zone, or `None` in a scenario without zones.
-    pub fn zone_of_client(&self, client: usize) -> Option<&str> {
-        self.names.get(*self.of_client.get(client)?).map(String::as_str)
+    pub fn zone_of_client(&self, client: ClientIndex) -> Option<&str> {
+        self.names
+            .get(*self.of_client.get(client.position())?)
+            .map(String::as_str)
     }
 
     /// Returns the node whose links a client shares. If a fault cuts that node off from another one, it cuts
     /// the client off too.
-    pub fn neighbour(&self, client: usize) -> Option<usize> {
-        *self.neighbours.get(client)?
+    pub fn neighbour(&self, client: ClientIndex) -> Option<NodeIndex> {
+        *self.neighbours.get(client.position())?
     }
 
     /// Returns the latency that distance adds to a message from one node to another.
-    pub fn between_nodes(&self, from: usize, to: usize) -> Option<&Latency> {
-        self.between(*self.of_node.get(from)?, self.of_node[to])
+    pub fn between_nodes(&self, from: NodeIndex, to: NodeIndex) -> Option<&Latency> {
+        self.between(*self.of_node.get(from.position())?, self.of_node[to.position()])
     }
 
     /// Returns the latencies that distance adds to a request and to its response.
-    pub fn round_trip(&self, client: usize, node: usize) -> [Option<&Latency>; 2] {
-        let Some(&zone) = self.of_client.get(client) else {
+    pub fn round_trip(&self, client: ClientIndex, node: NodeIndex) -> [Option<&Latency>; 2] {
+        let Some(&zone) = self.of_client.get(client.position()) else {
             return [None; 2];
         };
         [
-            self.between(zone, self.of_node[node]),
-            self.between(self.of_node[node], zone),
+            self.between(zone, self.of_node[node.position()]),
+            self.between(self.of_node[node.position()], zone),
         ]
     }
 
     /// Returns whether `node` is in the zone of `client`.
-    pub(crate) fn is_near(&self, client: usize, node: usize) -> bool {
+    pub(crate) fn is_near(&self, client: ClientIndex, node: NodeIndex) -> bool {
         self.of_client
-            .get(client)
-            .is_some_and(|zone| self.of_node[node] == *zone)
+            .get(client.position())
+            .is_some_and(|zone| self.of_node[node.position()] == *zone)
     }
 
     fn between(&self, from: usize, to: usize) -> Option<&Latency> {
@@ -120,8 +125,8 @@ impl ScenarioFile {
         let of_node = self.assign(nodes, |zone| &zone.nodes);
         let of_client = self.zones_of_clients();
         let mut founders = vec![Vec::new(); self.zone.len()];
-        for node in 0..self.cluster.nodes as usize {
-            founders[of_node[node]].push(node);
+        for node in NodeIndex::all(self.cluster.nodes as usize) {
+            founders[of_node[node.position()]].push(node);
         }
 
         // The clients of a zone are spread round-robin over its founding members.
@@ -255,13 +260,18 @@ mod tests {
             (&sites.of_node, &sites.of_client),
             (&vec![0, 0, 1, 2, 0, 1], &vec![1, 1, 0, 1])
         );
-        assert!(sites.is_near(2, 4) && sites.is_near(0, 2) && !sites.is_near(0, 4));
+        let is_near = |client, node| sites.is_near(ClientIndex::new(client), NodeIndex::new(node));
+        assert!(is_near(2, 4) && is_near(0, 2) && !is_near(0, 4));
         let fixed = |ms| {
             Some(Latency::Fixed {
                 value: Span::from_ms(ms),
             })
         };
-        let between = |from, to| sites.between_nodes(from, to).cloned();
+        let between = |from, to| {
+            sites
+                .between_nodes(NodeIndex::new(from), NodeIndex::new(to))
+                .cloned()
+        };
         assert_eq!(
             [between(0, 1), between(0, 2), between(0, 3), between(3, 0)],
             [None, fixed(40), fixed(7), fixed(7)]

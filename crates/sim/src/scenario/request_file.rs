@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::workload::COUNT_MAX;
 use super::{Span, VALUE_BYTES_MAX};
+use crate::util::index::KeyIndex;
 
 /// How many rows late a row may appear. Logs record a request when it ends, so they are not quite sorted.
 const DISORDER_ROWS_MAX: usize = 10_000;
@@ -150,8 +151,8 @@ impl RequestFile {
         self.0.numbers.iter().map(|(key, number)| (key.as_str(), *number))
     }
 
-    pub(crate) fn first_size(&self, key: usize) -> Option<u32> {
-        *self.0.sizes.get(key)?
+    pub(crate) fn first_size(&self, key: KeyIndex) -> Option<u32> {
+        *self.0.sizes.get(key.position())?
     }
 
     /// Returns the requests in time order, each with the number of its key.

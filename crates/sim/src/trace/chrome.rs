@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::describe::request_name;
 use super::recording::{Lane, Recording, RequestTrace, Step, StepKind};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::join;
 
 /// Nodes are the processes from 1 up. Process 0 has a special meaning for the tools that read this format.

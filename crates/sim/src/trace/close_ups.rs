@@ -7,7 +7,7 @@ use cartwheel_core::message::AntiEntropyMessage;
 use cartwheel_core::ring::Ring;
 use serde::Serialize;
 
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// Each list is ordered by time.
 #[derive(Debug, Default)]

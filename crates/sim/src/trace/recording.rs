@@ -12,7 +12,7 @@ use super::close_ups::CloseUps;
 use super::fields::Fields;
 use super::record_change::{DiskChange, RecordChange};
 use crate::scenario::{ClusterSpec, SlowDisk};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::network::Holdup;
 
 /// The steps, messages, requests and faults of one run. [`Recording::write`] exports them for other tools.

@@ -25,13 +25,13 @@ use super::schedule::Schedule;
 use super::{AttemptFailure, Truth};
 use crate::scenario::AppVisit;
 use crate::scenario::file::ScenarioFile;
+use crate::util::index::{ClientIndex, KeyIndex};
 use crate::util::lookup::Lookup;
-use crate::util::node_index::NodeIndex;
 
 /// What an application has written and read during a run.
 #[derive(Debug, Default)]
 pub(super) struct AppWrites {
-    indexes: BTreeMap<Key, usize>,
+    indexes: BTreeMap<Key, KeyIndex>,
     keys: Vec<AppKey>,
     writes: Vec<AppWrite>,
     /// The writes that the application sent under each ID.
@@ -39,7 +39,7 @@ pub(super) struct AppWrites {
     /// The IDs under which the nodes know a write.
     used_ids: Lookup<RequestId, ()>,
     /// For each key and context, the state that was returned with it, and when it was last returned.
-    shown: Lookup<(usize, Context), (Siblings, u64)>,
+    shown: Lookup<(KeyIndex, Context), (Siblings, u64)>,
 }
 
 #[derive(Debug, Default)]
@@ -56,7 +56,7 @@ struct AppKey {
 /// A put, a delete or a change to a data type, across all its attempts.
 #[derive(Debug)]
 struct AppWrite {
-    key: usize,
+    key: KeyIndex,
     request: RequestId,
     op: ClientOp,
     /// Its entries in the key's history. A change to a set has one per element.
@@ -79,8 +79,8 @@ pub(crate) struct AppAttempt {
     pub began_ns: u64,
     /// Whether the node has said that the attempt has had no effect.
     pub is_not_applied: bool,
-    client: usize,
-    key: usize,
+    client: ClientIndex,
+    key: KeyIndex,
     /// `None` for a get.
     write: Option<AttemptIndex>,
 }
@@ -94,7 +94,7 @@ struct AttemptIndex {
 impl AppWrite {
     /// Returns whether `op` is a retry of this write. Nodes recognize a change to a data type by its ID
     /// alone, and a put by its ID and value.
-    fn is_retried_by(&self, key: usize, op: &ClientOp) -> bool {
+    fn is_retried_by(&self, key: KeyIndex, op: &ClientOp) -> bool {
         self.key == key
             && match (&self.op, op) {
                 (ClientOp::Update { .. }, ClientOp::Update { .. }) => true,
@@ -140,13 +140,13 @@ impl AppWrite {
 }
 
 impl AppWrites {
-    fn retried_write(&self, key: usize, sent: &OutgoingRequest) -> Option<usize> {
+    fn retried_write(&self, key: KeyIndex, sent: &OutgoingRequest) -> Option<usize> {
         let mut earlier = self.by_sent_id.get(&sent.request)?.iter().copied();
         earlier.find(|index| self.writes[*index].is_retried_by(key, &sent.op))
     }
 
     /// Records the state that a response returned with its context, and the writes of its versions.
-    fn note_answer(&mut self, truth: &Truth, key: usize, now_ns: u64, answer: &Answer) {
+    fn note_answer(&mut self, truth: &Truth, key: KeyIndex, now_ns: u64, answer: &Answer) {
         let earlier = self
             .shown
             .insert((key, answer.context()), (answer.siblings.clone(), now_ns));
@@ -156,13 +156,13 @@ impl AppWrites {
 
         for version in answer.siblings.versions() {
             if let Some(write) = truth.of_version(version) {
-                self.keys[key].versions.insert(version.dot, write);
+                self.keys[key.position()].versions.insert(version.dot, write);
             }
         }
     }
 
     /// Returns the writes that a client has seen if it sends `context`.
-    fn seen_with(&self, truth: &Truth, key: usize, context: &Context) -> BTreeSet<WriteId> {
+    fn seen_with(&self, truth: &Truth, key: KeyIndex, context: &Context) -> BTreeSet<WriteId> {
         if let Some((state, _)) = self.shown.get(&(key, context.clone())) {
             return truth.of_siblings(state).collect();
         }
@@ -170,14 +170,16 @@ impl AppWrites {
         // The context combines several responses, or came from another key.
         let mut seen = BTreeSet::new();
         for &last in context.0.entries() {
-            let covered = self.keys[key].versions.range(Dot { counter: 0, ..last }..=last);
+            let covered = self.keys[key.position()]
+                .versions
+                .range(Dot { counter: 0, ..last }..=last);
             seen.extend(covered.map(|(_, write)| *write));
         }
         seen
     }
 
-    pub fn add_final_read(&mut self, key: usize, state: &Siblings) {
-        if let Some(key) = self.keys.get_mut(key) {
+    pub fn add_final_read(&mut self, key: KeyIndex, state: &Siblings) {
+        if let Some(key) = self.keys.get_mut(key.position()) {
             key.final_state = Some(state.clone());
         }
     }
@@ -188,8 +190,13 @@ impl Clients {
         !self.app.keys.is_empty()
     }
 
-    pub(crate) fn is_written(&self, key: usize) -> bool {
-        self.log.is_written(key) || self.app.keys.get(key).is_some_and(|key| key.changes.is_some())
+    pub(crate) fn is_written(&self, key: KeyIndex) -> bool {
+        self.log.is_written(key)
+            || self
+                .app
+                .keys
+                .get(key.position())
+                .is_some_and(|key| key.changes.is_some())
     }
 
     /// Returns the results of the final reads of an application's keys.
@@ -208,14 +215,14 @@ impl Clients {
         self.truth = Truth::unknown();
     }
 
-    pub(crate) fn draw(&mut self, client: usize) -> u64 {
+    pub(crate) fn draw(&mut self, client: ClientIndex) -> u64 {
         self.clients[client].stream.bits()
     }
 
     /// Records the start of an attempt, which is either a get, a new write or a retry.
     pub(crate) fn begin_application_attempt(
         &mut self,
-        client: usize,
+        client: ClientIndex,
         now_ns: u64,
         mut request: OutgoingRequest,
     ) -> AppAttempt {
@@ -243,7 +250,7 @@ impl Clients {
             None => self.begin_application_write(client, key, now_ns, &request),
         };
         let write = &mut self.app.writes[index];
-        write.note_retry(&mut self.app.keys[key], &request.op);
+        write.note_retry(&mut self.app.keys[key.position()], &request.op);
 
         // An attempt number is tied to the ID that was sent, so a write with a new ID goes without it.
         if request.request == write.request {
@@ -251,11 +258,14 @@ impl Clients {
         }
         request.request = write.request;
 
-        let entries = write.entries(&mut self.app.keys[key], &mut self.log.histories[key]);
+        let entries = write.entries(
+            &mut self.app.keys[key.position()],
+            &mut self.log.histories[key.position()],
+        );
         if write.may_be_applied() {
             self.truth.mark_repeated(write.request);
         }
-        let node = NodeIndex::from_position(request.node).number();
+        let node = request.node.number();
         let outcome = Outcome::Unknown;
         for entry in entries {
             entry.attempts.push(Attempt {
@@ -283,7 +293,7 @@ impl Clients {
     }
 
     /// Returns the index of `key`, adding the key if it is new.
-    fn index_of(&mut self, key: &Key) -> usize {
+    fn index_of(&mut self, key: &Key) -> KeyIndex {
         if let Some(index) = self.app.indexes.get(key) {
             return *index;
         }
@@ -297,7 +307,7 @@ impl Clients {
         index
     }
 
-    fn unused_id(&mut self, client: usize) -> RequestId {
+    fn unused_id(&mut self, client: ClientIndex) -> RequestId {
         loop {
             let id = self.next_request(client);
             self.clients[client].requests += 1;
@@ -311,8 +321,8 @@ impl Clients {
     /// a different write, unless they remember the first one with the same key and value.
     fn begin_application_write(
         &mut self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         now_ns: u64,
         sent: &OutgoingRequest,
     ) -> usize {
@@ -323,7 +333,7 @@ impl Clients {
         };
         self.app.used_ids.insert(request, ());
 
-        let first = self.log.histories[key].writes.len();
+        let first = self.log.histories[key.position()].writes.len();
         let (entries, operation) = match &sent.op {
             ClientOp::Put { context, value, .. } => {
                 let operation = self.begin_put(client, key, now_ns, request, context, value);
@@ -356,14 +366,14 @@ impl Clients {
     /// Adds a change to the history of a data type, and returns the range of its entries.
     fn begin_update(
         &mut self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         request: RequestId,
         op: &Op,
         context: Option<&Context>,
     ) -> std::ops::Range<usize> {
         let read = context.and_then(|context| self.app.shown.get(&(key, context.clone())));
-        let changes = self.app.keys[key]
+        let changes = self.app.keys[key.position()]
             .changes
             .get_or_insert_with(|| ChangeHistory::new(self.keyspace.name(key), op));
         changes.begin(client, request, op, read, || {
@@ -376,8 +386,8 @@ impl Clients {
     /// Adds a put or a delete to the ground truth and the log.
     fn begin_put(
         &mut self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         now_ns: u64,
         request: RequestId,
         context: &Context,
@@ -398,7 +408,7 @@ impl Clients {
         } else {
             (check::Change::Put, "puts a value")
         };
-        let client = client as u32 + 1;
+        let client = client.number();
         let entry = check::Write {
             id,
             client,
@@ -406,7 +416,7 @@ impl Clients {
             seen: seen.iter().copied().collect(),
             attempts: Vec::new(),
         };
-        self.log.histories[key].writes.push(entry);
+        self.log.histories[key.position()].writes.push(entry);
 
         let key = self.keyspace.name(key).to_owned();
         Operation {
@@ -492,7 +502,10 @@ impl Clients {
         let write = &mut self.app.writes[index.write];
         write.running -= 1;
         write.may_be_done |= outcome != Outcome::Refused;
-        for entry in write.entries(&mut self.app.keys[write.key], &mut self.log.histories[write.key]) {
+        for entry in write.entries(
+            &mut self.app.keys[write.key.position()],
+            &mut self.log.histories[write.key.position()],
+        ) {
             let attempt = &mut entry.attempts[index.attempt];
             attempt.ended_ns = now_ns;
             attempt.outcome = outcome;
@@ -516,13 +529,13 @@ impl Clients {
                 is_acked: true,
             };
             self.truth
-                .add_change(change, self.keyspace.keys()[write.key].clone());
+                .add_change(change, self.keyspace.key(write.key).clone());
         }
 
         let operation = write.operation.as_mut()?;
         operation.ended_ns = now_ns;
         operation.acked_by = answer.by.iter().map(ToString::to_string).collect();
-        let began_ns = self.log.histories[write.key].writes[write.entries.start].began_ns();
+        let began_ns = self.log.histories[write.key.position()].writes[write.entries.start].began_ns();
         self.truth.set_times(operation.id, began_ns, Some(now_ns));
         let id = operation.id;
         self.truth.mark_acknowledged(id);
@@ -538,7 +551,7 @@ impl Clients {
     ) {
         let AppWrites { writes, mut keys, .. } = std::mem::take(&mut self.app);
         for write in writes {
-            let key = &mut keys[write.key];
+            let key = &mut keys[write.key.position()];
             self.complete_application_write(write, key, destroyed);
         }
 
@@ -577,7 +590,7 @@ impl Clients {
         if let Some(operation) = write.operation
             && !key.is_ambiguous
         {
-            let entry = &self.log.histories[write.key].writes[write.entries.start];
+            let entry = &self.log.histories[write.key.position()].writes[write.entries.start];
             let ended_ns = operation.ended_ns.min(entry.ended_ns());
             self.history.record(Operation {
                 outcome: entry.outcome(),

@@ -11,6 +11,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Dot, Siblings, Value};
 
 use crate::scenario::{Probability, TypeSpec};
+use crate::util::index::KeyIndex;
 
 /// The number of common elements. It is small, so that clients add and remove the same ones.
 const ELEMENTS: u64 = 8;
@@ -24,7 +25,7 @@ const AMOUNTS: u64 = 1_000_000_007;
 #[derive(Clone, Debug)]
 pub struct Change {
     /// The index of its key.
-    pub key: usize,
+    pub key: KeyIndex,
     /// The ID, which is the same for all attempts.
     pub request: RequestId,
     pub op: Op,

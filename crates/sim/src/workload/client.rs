@@ -1,6 +1,7 @@
 //! The state of one client, and of its pending request.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Index, IndexMut};
 
 use cartwheel_check::WriteId;
 use cartwheel_core::datatype::Op;
@@ -11,12 +12,12 @@ use cartwheel_core::{Answer, ClientOp, Condition, Key, Quorum};
 use super::schedule::Arrival;
 use crate::scenario::{CrashSpec, Span, UnusualVisit, VisitSpec};
 use crate::streams::{Component, Stream, Streams};
+use crate::util::index::{ClientIndex, KeyIndex, NodeIndex};
 
 /// One attempt of a request. A retry has the same `request` ID.
 #[derive(Clone, Debug)]
 pub struct OutgoingRequest {
-    /// The zero-based index of the node.
-    pub node: usize,
+    pub node: NodeIndex,
     pub request: RequestId,
     pub key: Key,
     pub op: ClientOp,
@@ -51,7 +52,7 @@ pub struct Client {
     /// The value size that a request file specifies for the current visit.
     pub size: Option<u32>,
     /// The node that last responded to the client.
-    pub last_node: Option<usize>,
+    pub last_node: Option<NodeIndex>,
     /// The delay before the client sends its retry.
     pub backoff_ns: u64,
     /// Whether the current visit preloads a key, in which case its request is excluded from the statistics.
@@ -65,9 +66,9 @@ pub struct Client {
     pub unusual: UnusualVisit,
     /// The latest state that the client has seen of each key, for workloads that update without reading
     /// first.
-    pub memory: BTreeMap<usize, KeyView>,
+    pub memory: BTreeMap<KeyIndex, KeyView>,
     /// An earlier read of each key with its time, for writes with a stale or a foreign context.
-    pub earlier_reads: BTreeMap<usize, (Answer, u64)>,
+    pub earlier_reads: BTreeMap<KeyIndex, (Answer, u64)>,
 }
 
 impl Client {
@@ -87,6 +88,20 @@ impl Client {
             memory: BTreeMap::new(),
             earlier_reads: BTreeMap::new(),
         }
+    }
+}
+
+impl Index<ClientIndex> for Vec<Client> {
+    type Output = Client;
+
+    fn index(&self, client: ClientIndex) -> &Client {
+        &self[client.position()]
+    }
+}
+
+impl IndexMut<ClientIndex> for Vec<Client> {
+    fn index_mut(&mut self, client: ClientIndex) -> &mut Client {
+        &mut self[client.position()]
     }
 }
 
@@ -111,7 +126,7 @@ impl KeyView {
 /// The state of a request across all its attempts.
 #[derive(Debug)]
 pub struct PendingRequest {
-    pub key: usize,
+    pub key: KeyIndex,
     /// The arrival time of the visit, which may be earlier than the first attempt.
     pub began_ns: u64,
     pub first_sent_ns: u64,
@@ -129,9 +144,9 @@ pub struct PendingRequest {
     /// When the last attempt started.
     pub sent_ns: u64,
     pub timeout: Option<Span>,
-    pub node: usize,
+    pub node: NodeIndex,
     /// The node of the first attempt since the client started.
-    pub first_node: usize,
+    pub first_node: NodeIndex,
     /// How often the request has moved on to another node since then.
     pub moves: usize,
     /// Whether a failed attempt may have been applied.
@@ -159,12 +174,12 @@ pub(crate) enum OperationKind {
     Update,
 }
 
-/// A finished request that counts in the statistics. Clients and nodes are numbered from 0.
+/// A finished request that counts in the statistics.
 #[derive(Debug)]
 pub struct FinishedRequest {
-    pub client: usize,
-    pub node: usize,
-    pub key: usize,
+    pub client: ClientIndex,
+    pub node: NodeIndex,
+    pub key: KeyIndex,
     pub kind: OperationKind,
     pub request: RequestId,
     pub start_ns: u64,
@@ -179,7 +194,7 @@ pub struct FinishedRequest {
 
 impl FinishedRequest {
     /// Describes a request that ends at `end_ns`, as yet without its outcome.
-    pub fn of(client: usize, end_ns: u64, pending: &PendingRequest) -> Self {
+    pub fn of(client: ClientIndex, end_ns: u64, pending: &PendingRequest) -> Self {
         let (kind, write) = match &pending.action {
             Action::Reading { .. } => (OperationKind::Get, None),
             Action::Writing(write) if write.value == Value::Tombstone => {
@@ -206,9 +221,9 @@ impl FinishedRequest {
 
     /// Describes the first request of a visit that never got to start. No node has seen it, so it has no ID.
     pub fn missed(
-        client: usize,
-        node: usize,
-        key: usize,
+        client: ClientIndex,
+        node: NodeIndex,
+        key: KeyIndex,
         kind: OperationKind,
         start_ns: u64,
         end_ns: u64,

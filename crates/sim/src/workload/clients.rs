@@ -28,6 +28,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ExpirySpec, Span, VisitSpec, WorkloadSpec};
 use crate::streams::{Component, Streams};
+use crate::util::index::{ClientIndex, KeyIndex, NodeIndex};
 
 /// The simulated clients of a run, with their records of what they sent and received.
 #[derive(Debug)]
@@ -38,7 +39,7 @@ pub struct Clients {
     pub(super) schedule: Schedule,
     pub(crate) router: Router,
     /// With a request file, the latest response for each key. All clients write with its context.
-    pub(super) shared_views: BTreeMap<usize, KeyView>,
+    pub(super) shared_views: BTreeMap<KeyIndex, KeyView>,
     /// The ID under which the latest write was sent.
     pub(super) last_write_id: Option<RequestId>,
 
@@ -124,8 +125,8 @@ impl Clients {
         self.router.set_ring(ring);
     }
 
-    /// Sets the zero-based nodes that get requests. Until the first call, those are the founding members.
-    pub fn learn_members(&mut self, members: Vec<usize>) {
+    /// Sets the nodes that get requests. Until the first call, those are the founding members.
+    pub fn learn_members(&mut self, members: Vec<NodeIndex>) {
         self.router.set_members(members);
     }
 
@@ -134,11 +135,15 @@ impl Clients {
         self.keyspace.keys()
     }
 
-    pub(crate) fn key_name(&self, key: usize) -> &str {
+    pub fn key(&self, key: KeyIndex) -> &Key {
+        self.keyspace.key(key)
+    }
+
+    pub(crate) fn key_name(&self, key: KeyIndex) -> &str {
         self.keyspace.name(key)
     }
 
-    /// Returns the number of clients. The other methods identify a client by its zero-based index.
+    /// Returns the number of clients.
     pub fn clients(&self) -> usize {
         self.clients.len()
     }
@@ -178,9 +183,8 @@ impl Clients {
         undone
     }
 
-    /// Records a read made after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is
-    /// zero-based.
-    pub fn add_final_read(&mut self, key: usize, node: usize, now_ns: u64, answer: &Answer) {
+    /// Records a read made after the cluster has healed.
+    pub fn add_final_read(&mut self, key: KeyIndex, node: NodeIndex, now_ns: u64, answer: &Answer) {
         self.log
             .add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
         self.app.add_final_read(key, &answer.siblings);
@@ -190,7 +194,7 @@ impl Clients {
 
     /// Records what the current attempt of a write would have needed. Call this before the client receives
     /// the error.
-    pub fn explain_failure(&mut self, client: usize, failure: Failure) {
+    pub fn explain_failure(&mut self, client: ClientIndex, failure: Failure) {
         self.log.explain_attempt(client, failure);
     }
 

@@ -8,7 +8,7 @@ use cartwheel_core::version::Value;
 use super::client::{Action, PendingWrite};
 use super::clients::Clients;
 use crate::scenario::{KindSpec, RequestSpec};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, KeyIndex};
 
 /// The maximum number of earlier writes to its key that a write's ground truth lists. Memory use would
 /// otherwise be quadratic.
@@ -47,7 +47,7 @@ impl Clients {
     }
 
     /// Returns the key of the pending request of `client`, and its put unless it is a get.
-    pub(crate) fn key_and_put(&self, client: usize) -> (usize, Option<Put>) {
+    pub(crate) fn key_and_put(&self, client: ClientIndex) -> (KeyIndex, Option<Put>) {
         let pending = self.clients[client]
             .pending
             .as_ref()
@@ -64,7 +64,7 @@ impl Clients {
         (pending.key, Some(put))
     }
 
-    pub(super) fn condition(&self, client: usize, write: &PendingWrite) -> PutCondition {
+    pub(super) fn condition(&self, client: ClientIndex, write: &PendingWrite) -> PutCondition {
         let has_read = self.clients[client]
             .plan
             .as_ref()
@@ -78,7 +78,7 @@ impl Clients {
 
     /// Replaces the put of `client` with one that applies its change to `present`. The metrics count both as
     /// attempts of one request.
-    pub(crate) fn on_conflict(&mut self, client: usize, now_ns: u64, present: &Answer) {
+    pub(crate) fn on_conflict(&mut self, client: ClientIndex, now_ns: u64, present: &Answer) {
         let refused = self.clients[client]
             .pending
             .take()
@@ -96,7 +96,7 @@ impl Clients {
         self.clients[client].stream = stream;
         self.scripted = was_scripted;
 
-        let node = NodeIndex::from_position(refused.node).number();
+        let node = refused.node.number();
         let request = RequestSpec {
             node,
             strict: false,

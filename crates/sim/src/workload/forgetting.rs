@@ -8,12 +8,13 @@ use cartwheel_core::version::{Siblings, Value};
 
 use super::Clients;
 use super::client::{Action, PendingWrite};
+use crate::util::index::{ClientIndex, KeyIndex};
 
 /// The writes and changes that a run is about to forget.
 #[derive(Debug, Default)]
 pub(crate) struct Obsolete {
     /// For some keys, the position of the first write that remains.
-    pub floors: BTreeMap<usize, usize>,
+    pub floors: BTreeMap<KeyIndex, usize>,
     pub changes: BTreeSet<RequestId>,
     /// The increments that absorb the forgotten ones of their counter, each with its new amount.
     pub sums: BTreeMap<RequestId, i64>,
@@ -34,33 +35,35 @@ impl Clients {
     }
 
     /// Returns the states whose contexts clients may send later.
-    pub(crate) fn earlier_reads(&self) -> impl Iterator<Item = (usize, &Siblings)> {
+    pub(crate) fn earlier_reads(&self) -> impl Iterator<Item = (KeyIndex, &Siblings)> {
         let reads = self.clients.iter().flat_map(|client| &client.earlier_reads);
         reads.map(|(key, (answer, _))| (*key, &answer.siblings))
     }
 
     /// Returns the writes in flight, as if their clients had given up now.
     pub(crate) fn pending_writes(&self) -> impl Iterator<Item = Operation> {
-        self.clients.iter().enumerate().filter_map(|(client, state)| {
-            let pending = state.pending.as_ref()?;
-            let Action::Writing(write) = &pending.action else {
-                return None;
-            };
-            Some(self.operation(client, pending.key, write.clone(), Outcome::Unknown, u64::MAX))
-        })
+        ClientIndex::all(self.clients.len())
+            .zip(&self.clients)
+            .filter_map(|(client, state)| {
+                let pending = state.pending.as_ref()?;
+                let Action::Writing(write) = &pending.action else {
+                    return None;
+                };
+                Some(self.operation(client, pending.key, write.clone(), Outcome::Unknown, u64::MAX))
+            })
     }
 
     pub(super) fn operation(
         &self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         write: PendingWrite,
         outcome: Outcome,
         ended_ns: u64,
     ) -> Operation {
         Operation {
             id: write.id,
-            client: client as u32 + 1,
+            client: client.number(),
             key: self.keyspace.name(key).to_owned(),
             seen: write.seen.writes,
             deletes: write.value == Value::Tombstone,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use crate::util::index::{ClientIndex, KeyIndex};
 use crate::util::lookup::Lookup;
 
 /// The gaps in service. A gap starts when a request is sent, and ends when any request for its key succeeds.
@@ -10,18 +11,18 @@ use crate::util::lookup::Lookup;
 /// too.
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
-    keys: Lookup<usize, KeyService>,
+    keys: Lookup<KeyIndex, KeyService>,
     waiting: BTreeSet<InFlight>,
-    of_client: Lookup<usize, InFlight>,
+    of_client: Lookup<ClientIndex, InFlight>,
     pub longest_ns: Option<u64>,
 }
 
 /// A request in flight. The requests for one key sort together, oldest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct InFlight {
-    key: usize,
+    key: KeyIndex,
     sent_ns: u64,
-    client: usize,
+    client: ClientIndex,
 }
 
 #[derive(Debug, Default)]
@@ -35,7 +36,7 @@ struct KeyService {
 impl Gaps {
     /// Registers a request, replacing any earlier one of `client`. After a crash, `sent_ns` is the time of
     /// the client's restart.
-    pub fn begin(&mut self, client: usize, key: usize, sent_ns: u64) {
+    pub fn begin(&mut self, client: ClientIndex, key: KeyIndex, sent_ns: u64) {
         let request = InFlight { key, sent_ns, client };
         if let Some(earlier) = self.of_client.insert(client, request) {
             self.waiting.remove(&earlier);
@@ -44,7 +45,7 @@ impl Gaps {
     }
 
     /// Ends the request of `client`, and measures the gap up to now.
-    pub fn end(&mut self, client: usize, now_ns: u64, result: Result<(), ()>) {
+    pub fn end(&mut self, client: ClientIndex, now_ns: u64, result: Result<(), ()>) {
         let Some(request) = self.of_client.remove(&client) else {
             return;
         };
@@ -52,7 +53,7 @@ impl Gaps {
         let start_of_key = InFlight {
             key: request.key,
             sent_ns: 0,
-            client: 0,
+            client: ClientIndex::FIRST,
         };
         let oldest = *self.waiting.range(start_of_key..).next().unwrap_or(&request);
         self.waiting.remove(&request);
@@ -79,12 +80,12 @@ mod tests {
     use super::*;
 
     /// Returns the longest gap, using a separate client for each request.
-    fn longest(requests: &[(usize, Range<u64>, Result<(), ()>)]) -> Option<u64> {
+    fn longest(requests: &[(u32, Range<u64>, Result<(), ()>)]) -> Option<u64> {
         let mut gaps = Gaps::default();
         for now_ns in 0..100 {
-            for (client, (key, span, result)) in requests.iter().enumerate() {
+            for (client, (key, span, result)) in ClientIndex::all(requests.len()).zip(requests) {
                 if now_ns == span.start {
-                    gaps.begin(client, *key, now_ns);
+                    gaps.begin(client, KeyIndex::new(*key), now_ns);
                 } else if now_ns == span.end {
                     gaps.end(client, now_ns, *result);
                 }

@@ -5,6 +5,7 @@ use cartwheel_core::Key;
 use super::popularity::Ranks;
 use crate::scenario::{PopularitySpec, Probability, WorkloadSpec};
 use crate::streams::{Component, Stream, Streams};
+use crate::util::index::KeyIndex;
 
 /// The keys of a workload. One that inserts keys starts with half of them.
 #[derive(Debug)]
@@ -67,8 +68,12 @@ impl Keyspace {
         &self.keys
     }
 
-    pub fn name(&self, key: usize) -> &str {
-        &self.names[key]
+    pub fn key(&self, key: KeyIndex) -> &Key {
+        &self.keys[key.position()]
+    }
+
+    pub fn name(&self, key: KeyIndex) -> &str {
+        &self.names[key.position()]
     }
 
     /// Renames a key within its bucket. Does nothing if there is no such key.
@@ -85,10 +90,10 @@ impl Keyspace {
     }
 
     /// Adds a key, and returns its index.
-    pub fn push(&mut self, key: Key) -> usize {
+    pub fn push(&mut self, key: Key) -> KeyIndex {
         self.names.push(key.to_string());
         self.keys.push(key);
-        self.keys.len() - 1
+        KeyIndex::from_position(self.keys.len() - 1)
     }
 
     pub fn existing(&self) -> usize {

@@ -16,7 +16,7 @@ use super::changes::{self, Effect, Path};
 use super::keyspace::Keyspace;
 use super::{Obsolete, Truth};
 use crate::scenario::KindSpec;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, KeyIndex, NodeIndex};
 
 #[derive(Debug)]
 pub(crate) struct RequestLog {
@@ -24,7 +24,7 @@ pub(crate) struct RequestLog {
     pub(super) histories: Vec<KeyHistory>,
     fields: Vec<(Path, KeyKind)>,
     /// The history index and ID of each client's pending write.
-    pending: BTreeMap<usize, (usize, WriteId)>,
+    pending: BTreeMap<ClientIndex, (usize, WriteId)>,
     /// The IDs of data type changes, for which the ground truth has none.
     pub(super) changes: BTreeMap<RequestId, WriteId>,
     changes_begun: u64,
@@ -43,7 +43,7 @@ impl RequestLog {
         };
 
         let mut histories = Vec::new();
-        for name in (0..keyspace.keys().len()).map(|key| keyspace.name(key)) {
+        for name in KeyIndex::all(keyspace.keys().len()).map(|key| keyspace.name(key)) {
             if fields.is_empty() {
                 histories.push(KeyHistory::new(name, KeyKind::Siblings));
             }
@@ -71,16 +71,17 @@ impl RequestLog {
         std::mem::take(&mut self.histories)
     }
 
-    pub fn is_plain(&self, key: usize) -> bool {
-        self.fields.is_empty() && self.histories[key].kind == KeyKind::Siblings
+    pub fn is_plain(&self, key: KeyIndex) -> bool {
+        self.fields.is_empty() && self.histories[key.position()].kind == KeyKind::Siblings
     }
 
-    fn histories_of(&self, key: usize) -> Range<usize> {
+    fn histories_of(&self, key: KeyIndex) -> Range<usize> {
         let per_key = self.fields.len().max(1);
-        key * per_key..(key + 1) * per_key
+        let first = key.position() * per_key;
+        first..first + per_key
     }
 
-    pub fn is_written(&self, key: usize) -> bool {
+    pub fn is_written(&self, key: KeyIndex) -> bool {
         self.histories[self.histories_of(key)]
             .iter()
             .any(|history| !history.writes.is_empty())
@@ -106,7 +107,7 @@ impl RequestLog {
 
     pub fn begin_write(
         &mut self,
-        client: usize,
+        client: ClientIndex,
         history: usize,
         id: WriteId,
         change: Change,
@@ -116,7 +117,7 @@ impl RequestLog {
         self.pending.insert(client, (history, id));
         writes.push(Write {
             id,
-            client: client as u32 + 1,
+            client: client.number(),
             change,
             seen,
             attempts: Vec::with_capacity(1),
@@ -126,8 +127,8 @@ impl RequestLog {
     /// Logs a change. `read` is the response whose context it carries, and when the client received that.
     pub fn begin_change(
         &mut self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         request: RequestId,
         op: &Op,
         read: Option<(&Answer, u64)>,
@@ -161,7 +162,7 @@ impl RequestLog {
             .iter()
             .position(|(of, _)| *of == path)
             .expect("the workload knows its fields");
-        let history = key * self.fields.len() + field;
+        let history = key.position() * self.fields.len() + field;
         if let Change::Remove { elements, .. } = &change
             && let Some((answer, _)) = read
         {
@@ -184,7 +185,7 @@ impl RequestLog {
     }
 
     /// Logs the dot with which the pending write of `client` was acknowledged. Real nodes return none.
-    pub fn note_dot(&mut self, client: usize, dot: Option<Dot>) {
+    pub fn note_dot(&mut self, client: ClientIndex, dot: Option<Dot>) {
         let Some((history, write)) = self.pending_write(client) else {
             return;
         };
@@ -195,32 +196,35 @@ impl RequestLog {
         }
     }
 
-    /// Returns the write that assigned the register's value. ID 0, which no write has, stands for a value
-    /// that nobody assigned.
+    /// Returns the write that assigned the register's value.
     fn assignment(&self, value: &DataType, path: &Path) -> Option<WriteId> {
         let assigned = changes::register_value(value, path)?;
-        Some(self.assignments.get(&assigned).copied().unwrap_or(WriteId(0)))
+        Some(
+            self.assignments
+                .get(&assigned)
+                .copied()
+                .unwrap_or(WriteId::UNKNOWN),
+        )
     }
 
     /// Returns the history index and the pending write of `client`.
-    pub fn pending_write(&self, client: usize) -> Option<(usize, &Write)> {
+    pub fn pending_write(&self, client: ClientIndex) -> Option<(usize, &Write)> {
         let (history, id) = *self.pending.get(&client)?;
         let writes = &self.histories[history].writes;
         let write = writes.iter().rfind(|write| write.id == id)?;
         Some((history, write))
     }
 
-    fn attempts(&mut self, client: usize) -> Option<&mut Vec<Attempt>> {
+    fn attempts(&mut self, client: ClientIndex) -> Option<&mut Vec<Attempt>> {
         let (history, id) = *self.pending.get(&client)?;
         let writes = &mut self.histories[history].writes;
         let write = writes.iter_mut().rfind(|write| write.id == id)?;
         Some(&mut write.attempts)
     }
 
-    /// Logs the start of an attempt at the zero-based `node`. This and the next three methods do nothing
-    /// while `client` is reading.
-    pub fn begin_attempt(&mut self, client: usize, node: usize, began_ns: u64) {
-        let node = NodeIndex::from_position(node).number();
+    /// Logs the start of an attempt. This and the next three methods do nothing while `client` is reading.
+    pub fn begin_attempt(&mut self, client: ClientIndex, node: NodeIndex, began_ns: u64) {
+        let node = node.number();
         if let Some(attempts) = self.attempts(client) {
             attempts.push(Attempt {
                 node,
@@ -232,34 +236,41 @@ impl RequestLog {
         }
     }
 
-    pub fn explain_attempt(&mut self, client: usize, failure: Failure) {
+    pub fn explain_attempt(&mut self, client: ClientIndex, failure: Failure) {
         if let Some(attempt) = self.attempts(client).and_then(|attempts| attempts.last_mut()) {
             attempt.failure = Some(Box::new(failure));
         }
     }
 
-    pub fn end_attempt(&mut self, client: usize, ended_ns: u64, outcome: Outcome) {
+    pub fn end_attempt(&mut self, client: ClientIndex, ended_ns: u64, outcome: Outcome) {
         if let Some(attempt) = self.attempts(client).and_then(|attempts| attempts.last_mut()) {
             attempt.ended_ns = ended_ns;
             attempt.outcome = outcome;
         }
     }
 
-    pub fn end_write(&mut self, client: usize) {
+    pub fn end_write(&mut self, client: ClientIndex) {
         self.pending.remove(&client);
     }
 
     /// Logs a read. Only plain values are recorded, because a stale value of a data type proves nothing.
-    pub fn add_read(&mut self, truth: &Truth, key: usize, node: usize, ended_ns: u64, state: &Siblings) {
+    pub fn add_read(
+        &mut self,
+        truth: &Truth,
+        key: KeyIndex,
+        node: NodeIndex,
+        ended_ns: u64,
+        state: &Siblings,
+    ) {
         if !self.is_plain(key) || state.is_empty() {
             return;
         }
 
-        let reads = &mut self.histories[key].reads;
+        let reads = &mut self.histories[key.position()].reads;
         let value = versions(truth, state);
         if reads.last().is_none_or(|last| last.value != value) {
             reads.push(Read {
-                node: NodeIndex::from_position(node).number(),
+                node: node.number(),
                 ended_ns,
                 value,
             });
@@ -269,12 +280,12 @@ impl RequestLog {
     pub fn add_final_read(
         &mut self,
         truth: &Truth,
-        key: usize,
-        node: usize,
+        key: KeyIndex,
+        node: NodeIndex,
         ended_ns: u64,
         state: &Siblings,
     ) {
-        let node = NodeIndex::from_position(node).number();
+        let node = node.number();
         for (history, value) in self.histories_of(key).zip(self.readings(truth, key, state)) {
             self.histories[history].final_reads.push(Read {
                 node,
@@ -288,7 +299,7 @@ impl RequestLog {
     pub fn histories_ending_with(
         &self,
         truth: &Truth,
-        key: usize,
+        key: KeyIndex,
         ended_ns: u64,
         state: &Siblings,
     ) -> Vec<KeyHistory> {
@@ -309,7 +320,7 @@ impl RequestLog {
     }
 
     /// Returns the reading of `state` for each history of its key.
-    pub fn readings(&self, truth: &Truth, key: usize, state: &Siblings) -> Vec<Reading> {
+    pub fn readings(&self, truth: &Truth, key: KeyIndex, state: &Siblings) -> Vec<Reading> {
         if self.is_plain(key) {
             return vec![versions(truth, state)];
         }
@@ -349,7 +360,7 @@ impl RequestLog {
     /// Discards obsolete entries, which `truth` must already have forgotten.
     pub fn forget(&mut self, truth: &Truth, obsolete: &Obsolete) {
         for key in obsolete.floors.keys() {
-            let KeyHistory { writes, reads, .. } = &mut self.histories[*key];
+            let KeyHistory { writes, reads, .. } = &mut self.histories[key.position()];
             writes.retain(|write| !truth.is_forgotten(write.id));
             reads.retain_mut(|read| {
                 let Reading::Versions(versions) = &mut read.value else {

@@ -14,12 +14,16 @@ use std::collections::BTreeMap;
 use cartwheel_check::WriteId;
 
 use super::{Clients, WriteSet};
+use crate::util::index::KeyIndex;
 
 impl Clients {
     /// Returns, for each key that receives puts without a read, the time up to which its acknowledged writes
     /// are overwritten, or 0 if none are. `survivors` returns the writes of a key that are not lost.
-    pub(crate) fn overwritten_until_ns(&self, survivors: impl Fn(usize) -> WriteSet) -> BTreeMap<usize, u64> {
-        let mut puts: BTreeMap<usize, Vec<WriteId>> = BTreeMap::new();
+    pub(crate) fn overwritten_until_ns(
+        &self,
+        survivors: impl Fn(KeyIndex) -> WriteSet,
+    ) -> BTreeMap<KeyIndex, u64> {
+        let mut puts: BTreeMap<KeyIndex, Vec<WriteId>> = BTreeMap::new();
         for &put in self.overwrites.keys() {
             if let Some(key) = self.truth.key_of(put) {
                 puts.entry(key).or_default().push(put);

@@ -10,7 +10,7 @@ use crate::scenario::{
     VisitSpec,
 };
 use crate::streams::{Draws, Stream, mix};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, KeyIndex, NodeIndex};
 
 /// The delay between a request and the crash of its client, if it crashes.
 const CRASH_AFTER: Latency = Latency::Exponential {
@@ -20,7 +20,7 @@ const CRASH_AFTER: Latency = Latency::Exponential {
 
 impl Clients {
     /// Chooses the key and action of a visit. Choices that depend on the value are made after reading it.
-    pub(super) fn draw_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
+    pub(super) fn draw_visit(&mut self, client: ClientIndex, now_ns: u64) -> VisitSpec {
         let stream = &mut self.clients[client].stream;
         let mut key = self.keyspace.choose(stream);
         if happens(stream, self.spec.requests.blind_delete) {
@@ -40,7 +40,7 @@ impl Clients {
     }
 
     /// Returns the action of the visit of `client`: the one that the scenario lists, or else `drawn`.
-    pub(super) fn choose_action(&mut self, client: usize, drawn: VisitAction) -> VisitAction {
+    pub(super) fn choose_action(&mut self, client: ClientIndex, drawn: VisitAction) -> VisitAction {
         let is_blind_delete = self.is_blind_delete(client);
         let Some(plan) = &mut self.clients[client].plan else {
             return drawn;
@@ -52,7 +52,7 @@ impl Clients {
     }
 
     /// Returns the item that the visit of `client` removes: the one that the scenario lists, or else `drawn`.
-    pub(super) fn choose_item(&mut self, client: usize, drawn: usize) -> usize {
+    pub(super) fn choose_item(&mut self, client: ClientIndex, drawn: usize) -> usize {
         let Some(plan) = &mut self.clients[client].plan else {
             return drawn;
         };
@@ -68,7 +68,7 @@ impl Clients {
     }
 
     /// Returns how `client` sends its next request: as the scenario lists it, or else chosen at random.
-    pub(super) fn choose_request(&mut self, client: usize, is_read: bool) -> RequestSpec {
+    pub(super) fn choose_request(&mut self, client: ClientIndex, is_read: bool) -> RequestSpec {
         let plan = self.clients[client].plan.as_ref();
         if (self.scripted || self.clients[client].is_loading)
             && let Some(VisitSpec { read, write, .. }) = plan
@@ -80,10 +80,10 @@ impl Clients {
         // A scenario may list a delete with only a `read`, whose settings then also apply to its write.
         let is_listed_as_read =
             is_read || plan.is_some_and(|visit| visit.does.reads_first() && visit.read.is_none());
-        let key = plan.map_or(0, |visit| visit.cart as usize);
+        let key = plan.map_or(KeyIndex::FIRST, |visit| KeyIndex::new(visit.cart));
 
         let bits = self.clients[client].stream.bits();
-        let node = NodeIndex::from_position(self.first_node(client, key, bits)).number();
+        let node = self.first_node(client, key, bits).number();
         let state = &mut self.clients[client];
         let strict = state.stream.happens(self.spec.strict.chance());
         let primary = state.stream.happens(self.spec.primary.chance());
@@ -118,14 +118,14 @@ impl Clients {
         drawn
     }
 
-    fn first_node(&self, client: usize, key: usize, bits: u64) -> usize {
+    fn first_node(&self, client: ClientIndex, key: KeyIndex, bits: u64) -> NodeIndex {
         self.router
-            .first_node(client, &self.keys()[key], self.clients[client].last_node, bits)
+            .first_node(client, self.key(key), self.clients[client].last_node, bits)
     }
 
     /// Returns random numbers that depend only on the current visit, so that a scenario that lists it gets
     /// the same ones.
-    pub(super) fn draws_of_visit(&self, client: usize, purpose: u64) -> Draws {
+    pub(super) fn draws_of_visit(&self, client: ClientIndex, purpose: u64) -> Draws {
         let state = &self.clients[client];
         let (at_ns, key) = state
             .plan
@@ -135,13 +135,13 @@ impl Clients {
         let subject = if is_for_any_client {
             key.into()
         } else {
-            client as u64
+            u64::from(client.index())
         };
         Draws::from([subject, at_ns, purpose].into_iter().fold(self.seed, mix))
     }
 
     /// Decides whether `client` crashes during its next request, and at which node it retries afterwards.
-    fn draw_crash(&mut self, client: usize, key: usize) -> Option<CrashSpec> {
+    fn draw_crash(&mut self, client: ClientIndex, key: KeyIndex) -> Option<CrashSpec> {
         let outages = &mut self.clients[client].outages;
         if !outages.happens(self.spec.crash.chance()) {
             return None;
@@ -150,7 +150,7 @@ impl Clients {
         let after = Span::from_ns(CRASH_AFTER.sample(outages));
         let lasts = Span::from_ns(self.spec.restart_after.sample(outages));
         let bits = outages.bits();
-        let node = NodeIndex::from_position(self.first_node(client, key, bits)).number();
+        let node = self.first_node(client, key, bits).number();
         Some(CrashSpec { after, lasts, node })
     }
 
@@ -165,14 +165,14 @@ impl Clients {
     }
 
     /// Returns whether the current visit of `client` is a delete without a context.
-    pub(super) fn is_blind_delete(&self, client: usize) -> bool {
+    pub(super) fn is_blind_delete(&self, client: ClientIndex) -> bool {
         self.clients[client].unusual.context == ContextSpec::None
     }
 }
 
-pub(super) fn plain_visit(client: usize, now_ns: u64, key: u32, does: VisitAction) -> VisitSpec {
+pub(super) fn plain_visit(client: ClientIndex, now_ns: u64, key: u32, does: VisitAction) -> VisitSpec {
     let at = Span::from_ns(now_ns);
-    let client = client as u32 + 1;
+    let client = client.number();
     VisitSpec {
         at,
         client,
@@ -192,8 +192,8 @@ impl Clients {
     /// foreign context.
     pub(super) fn choose_other_read(
         &mut self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         read: &Answer,
         read_ns: u64,
     ) -> Option<(Answer, u64)> {

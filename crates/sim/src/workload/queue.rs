@@ -6,11 +6,11 @@ use super::plan::plain_visit;
 use super::schedule::{Arrival, Task};
 use crate::report::operations::OperationRow;
 use crate::scenario::{KindSpec, RequestKind, RequestSpec, VisitAction, VisitSpec};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, KeyIndex, NodeIndex};
 
 impl Clients {
     /// Returns the next step of `client`, which is idle.
-    pub fn think(&mut self, client: usize, now_ns: u64) -> NextStep {
+    pub fn think(&mut self, client: ClientIndex, now_ns: u64) -> NextStep {
         let state = &mut self.clients[client];
         if state.arrival.is_none() {
             state.arrival = self.schedule.claim(client, now_ns, &mut state.stream);
@@ -23,7 +23,7 @@ impl Clients {
 
     /// Returns whether the next visit of the idle `client` loads a key. A driver makes all such visits before
     /// it starts its clock.
-    pub fn has_key_to_load(&mut self, client: usize) -> bool {
+    pub fn has_key_to_load(&mut self, client: ClientIndex) -> bool {
         self.think(client, 0);
         matches!(
             self.clients[client].arrival,
@@ -36,17 +36,17 @@ impl Clients {
 
     /// Adds a client if an open loop needs one for its next arrival, and returns it with its first step. A
     /// driver repeats this call at the start, and whenever a visit has begun.
-    pub fn add_client(&mut self, now_ns: u64) -> Option<(usize, NextStep)> {
-        let client = self.clients.len();
-        if !self.schedule.needs_more_than(client) {
+    pub fn add_client(&mut self, now_ns: u64) -> Option<(ClientIndex, NextStep)> {
+        if !self.schedule.needs_more_than(self.clients.len()) {
             return None;
         }
-        self.clients.push(Client::new(client as u32, self.streams));
+        let client = ClientIndex::from_position(self.clients.len());
+        self.clients.push(Client::new(client.index(), self.streams));
         Some((client, self.think(client, now_ns)))
     }
 
     /// Returns the pause before a visit that an application makes itself.
-    pub(crate) fn draw_pause(&mut self, client: usize, now_ns: u64) -> Option<u64> {
+    pub(crate) fn draw_pause(&mut self, client: ClientIndex, now_ns: u64) -> Option<u64> {
         let arrival = self
             .schedule
             .claim(client, now_ns, &mut self.clients[client].stream)?;
@@ -56,14 +56,19 @@ impl Clients {
     /// Returns whether the next visit of `client` starts although `duration` is over. It does if it arrived
     /// before the end and has waited at most one `request_timeout`. Otherwise even a healthy run would miss
     /// its last few visits.
-    pub fn has_late_visit(&self, client: usize, now_ns: u64) -> bool {
+    pub fn has_late_visit(&self, client: ClientIndex, now_ns: u64) -> bool {
         let arrival = self.clients[client].arrival.as_ref();
         arrival.is_some_and(|arrival| self.schedule.starts_late(arrival, now_ns))
     }
 
     /// Ends the visits of the idle `client`. Those that arrived within `duration` are missed and count as
     /// failed. `on_row` is called with the row of each.
-    pub fn end_visits(&mut self, client: usize, now_ns: u64, on_row: &mut dyn FnMut(&OperationRow<'_>)) {
+    pub fn end_visits(
+        &mut self,
+        client: ClientIndex,
+        now_ns: u64,
+        on_row: &mut dyn FnMut(&OperationRow<'_>),
+    ) {
         while self.clients[client]
             .arrival
             .as_ref()
@@ -71,7 +76,7 @@ impl Clients {
         {
             let VisitSpec { at, cart, does, .. } = self.take_visit(client, now_ns);
             let is_read = self.reads_first(does);
-            let node = NodeIndex::from_number(self.choose_request(client, is_read).node).position();
+            let node = NodeIndex::from_number(self.choose_request(client, is_read).node);
             let kind = match (does, &self.spec.kind) {
                 _ if is_read => OperationKind::Get,
                 (VisitAction::Delete, _) => OperationKind::Delete,
@@ -81,7 +86,8 @@ impl Clients {
 
             if !self.clients[client].is_loading {
                 self.statistics.record_missed_visit(at.ns());
-                let missed = FinishedRequest::missed(client, node, cart as usize, kind, at.ns(), now_ns);
+                let missed =
+                    FinishedRequest::missed(client, node, KeyIndex::new(cart), kind, at.ns(), now_ns);
                 on_row(&self.row(now_ns, &missed, None));
             }
 
@@ -91,7 +97,7 @@ impl Clients {
     }
 
     /// Makes the next visit of `client` its current one. The visit's time is its arrival time.
-    pub(super) fn take_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
+    pub(super) fn take_visit(&mut self, client: ClientIndex, now_ns: u64) -> VisitSpec {
         let claimed = self.clients[client].arrival.take();
         let claimed = claimed.or_else(|| {
             self.schedule
@@ -111,17 +117,17 @@ impl Clients {
         state.is_loading = matches!(task, Task::Load { .. });
         state.size = match task {
             Task::Row { size, .. } => size,
-            _ => file.and_then(|file| file.first_size(visit.cart as usize)),
+            _ => file.and_then(|file| file.first_size(KeyIndex::new(visit.cart))),
         };
         self.visit_log.begin(state, visit.clone());
         visit
     }
 
-    fn plan_visit(&mut self, client: usize, at_ns: u64, task: &Task) -> VisitSpec {
+    fn plan_visit(&mut self, client: ClientIndex, at_ns: u64, task: &Task) -> VisitSpec {
         match *task {
             Task::Load { key } => {
                 let members = self.router.members();
-                let node = NodeIndex::from_position(members[key as usize % members.len()]).number();
+                let node = members[key as usize % members.len()].number();
                 VisitSpec {
                     write: Some(RequestSpec {
                         node,

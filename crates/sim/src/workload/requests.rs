@@ -11,11 +11,11 @@ use super::changes::Change;
 use super::client::{Action, FinishedRequest, NextStep, OutgoingRequest, PendingRequest, PendingWrite};
 use super::clients::Clients;
 use crate::scenario::RequestSpec;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, KeyIndex, NodeIndex};
 
 impl Clients {
     /// Returns the request that `client` sends now, whether a first attempt or a retry.
-    pub fn ask(&self, client: usize) -> OutgoingRequest {
+    pub fn ask(&self, client: ClientIndex) -> OutgoingRequest {
         let pending = self.clients[client]
             .pending
             .as_ref()
@@ -63,7 +63,7 @@ impl Clients {
                 }
             }
             Action::Changing { op, context } => {
-                let ttl = self.expiry.ttl_of(request.0 as u64 + client as u64);
+                let ttl = self.expiry.ttl_of(request.0 as u64 + u64::from(client.index()));
                 let mut context = context.clone();
                 if attempt_number > 0 {
                     context = Some(context.unwrap_or_default().with_attempt(request, attempt_number));
@@ -76,7 +76,7 @@ impl Clients {
             }
         };
 
-        let key = self.keyspace.keys()[pending.key].clone();
+        let key = self.keyspace.key(pending.key).clone();
         OutgoingRequest {
             node,
             request,
@@ -93,7 +93,7 @@ impl Clients {
     /// and `false` if the client could not connect.
     pub fn on_response(
         &mut self,
-        client: usize,
+        client: ClientIndex,
         now_ns: u64,
         result: Option<Result<Answer, ClientError>>,
         reached: bool,
@@ -105,7 +105,7 @@ impl Clients {
     }
 
     /// Returns the time from which the latency of the pending request of `client` counts.
-    pub(crate) fn waiting_since(&self, client: usize) -> Option<u64> {
+    pub(crate) fn waiting_since(&self, client: ClientIndex) -> Option<u64> {
         self.clients[client]
             .pending
             .as_ref()
@@ -115,14 +115,14 @@ impl Clients {
     /// Makes `action` the pending request of `client`, and returns its first attempt.
     pub(super) fn start_request(
         &mut self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         began_ns: u64,
         sent_ns: u64,
         action: Action,
         spec: RequestSpec,
     ) -> OutgoingRequest {
-        let node = NodeIndex::from_number(spec.node).position();
+        let node = NodeIndex::from_number(spec.node);
         let unusual = self.clients[client].unusual;
         let timeout = if action.is_read() {
             unusual.read_timeout
@@ -198,8 +198,8 @@ impl Clients {
 
     fn record_write_start(
         &mut self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         write: &PendingWrite,
         request: RequestId,
         sent_ns: u64,
@@ -213,11 +213,12 @@ impl Clients {
             check::Change::Put
         };
         let seen = write.seen.writes.iter().copied().collect();
-        self.log.begin_write(client, key, write.id, change, seen);
+        self.log
+            .begin_write(client, key.position(), write.id, change, seen);
     }
 
-    pub(super) fn next_request(&self, client: usize) -> RequestId {
-        let id = (client as u128) << 64 | u128::from(self.clients[client].requests + 1);
+    pub(super) fn next_request(&self, client: ClientIndex) -> RequestId {
+        let id = u128::from(client.index()) << 64 | u128::from(self.clients[client].requests + 1);
         if self.spec.request_ids == Some(false) {
             RequestId::anonymous(id)
         } else {
@@ -228,7 +229,7 @@ impl Clients {
     /// Records the result of a request's last attempt, and continues or ends the visit.
     pub(super) fn end_request(
         &mut self,
-        client: usize,
+        client: ClientIndex,
         now_ns: u64,
         result: Result<&Answer, &AttemptFailure>,
     ) -> NextStep {
@@ -292,7 +293,7 @@ impl Clients {
                     context,
                     is_acked: result.is_ok(),
                 };
-                self.truth.add_change(change, self.keyspace.keys()[key].clone());
+                self.truth.add_change(change, self.keyspace.key(key).clone());
             }
         }
         self.end_visit(client, now_ns, result.map(drop).map_err(drop))

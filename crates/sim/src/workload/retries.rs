@@ -8,7 +8,7 @@ use super::client::{NextStep, PendingRequest};
 use super::clients::Clients;
 use crate::scenario::counter::Counter;
 use crate::scenario::{Routing, Span};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 
 /// Without `backoff_max`, the backoff limit grows to this multiple of its first value: five doublings.
 const BACKOFF_GROWTH_MAX: u64 = 32;
@@ -16,7 +16,7 @@ const BACKOFF_GROWTH_MAX: u64 = 32;
 impl Clients {
     /// Crashes `client`, which forgets everything except its request. Returns the time until it restarts, in
     /// nanoseconds.
-    pub fn on_crash(&mut self, client: usize) -> u64 {
+    pub fn on_crash(&mut self, client: ClientIndex) -> u64 {
         let state = &mut self.clients[client];
         state.memory.clear();
         let Some(pending) = &mut state.pending else {
@@ -31,7 +31,7 @@ impl Clients {
         pending.repetitions += 1;
         // The client's downtime does not count towards the request's latency.
         pending.down_ns += crash.lasts.ns();
-        pending.node = NodeIndex::from_number(crash.node).position();
+        pending.node = NodeIndex::from_number(crash.node);
         pending.first_node = pending.node;
         pending.moves = 0;
         pending.sent_ns += crash.after.ns() + crash.lasts.ns();
@@ -44,14 +44,19 @@ impl Clients {
     }
 
     /// Records that the response which `client` is about to get rules out any effect of its attempt.
-    pub(crate) fn note_not_applied(&mut self, client: usize) {
+    pub(crate) fn note_not_applied(&mut self, client: ClientIndex) {
         if let Some(pending) = &mut self.clients[client].pending {
             pending.is_not_applied = true;
         }
     }
 
     /// Retries the request at the next node, or gives up.
-    pub(super) fn on_failure(&mut self, client: usize, now_ns: u64, failure: &AttemptFailure) -> NextStep {
+    pub(super) fn on_failure(
+        &mut self,
+        client: ClientIndex,
+        now_ns: u64,
+        failure: &AttemptFailure,
+    ) -> NextStep {
         // A delete without a context repeats its read with R = 1 if at least one node has responded.
         let may_be_lenient = self.is_blind_delete(client)
             && matches!(
@@ -70,7 +75,7 @@ impl Clients {
         };
         let next_node = self
             .router
-            .node_of_retry(client, &self.keys()[key], first_node, moves + 1);
+            .node_of_retry(client, self.key(key), first_node, moves + 1);
         let backoff_ns = self.draw_backoff_ns(client, attempts);
 
         let Some(pending) = &mut self.clients[client].pending else {
@@ -131,7 +136,7 @@ impl Clients {
     }
 
     /// Samples the delay before retry number `retry` (from 1), using exponential backoff with full jitter.
-    fn draw_backoff_ns(&self, client: usize, retry: u32) -> u64 {
+    fn draw_backoff_ns(&self, client: ClientIndex, retry: u32) -> u64 {
         let Some(first_ns) = self.spec.backoff.map(Span::ns) else {
             return 0;
         };
@@ -148,7 +153,7 @@ impl Clients {
 
     /// Returns how many nanoseconds `client` waits before sending the request that [`Self::on_response`] has
     /// just returned.
-    pub fn take_backoff_ns(&mut self, client: usize) -> u64 {
+    pub fn take_backoff_ns(&mut self, client: ClientIndex) -> u64 {
         std::mem::take(&mut self.clients[client].backoff_ns)
     }
 }

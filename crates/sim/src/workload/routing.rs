@@ -5,7 +5,7 @@ use cartwheel_core::ring::Ring;
 
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Routing, Sites};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 
 /// How often ring-aware clients fetch the ring, as in section 6.4 of the Dynamo paper.
 const RING_AGE_NS_MAX: u64 = 10_000_000_000;
@@ -13,14 +13,14 @@ const RING_AGE_NS_MAX: u64 = 10_000_000_000;
 /// How often clients learn the members. A node that has just left can still get a request.
 const MEMBERS_AGE_NS_MAX: u64 = 250_000_000;
 
-/// What the clients know about the cluster. Nodes and clients are numbered from 0.
+/// What the clients know about the cluster.
 #[derive(Debug)]
 pub(crate) struct Router {
     routing: Routing,
-    avoided: Vec<usize>,
+    avoided: Vec<NodeIndex>,
     sites: Sites,
     /// Sorted, and never empty.
-    members: Vec<usize>,
+    members: Vec<NodeIndex>,
     members_due_ns: u64,
     n: u8,
     ring: Option<Ring>,
@@ -33,11 +33,9 @@ impl Router {
         let avoided = settings.avoided_nodes.iter().flatten();
         Self {
             routing: settings.routing.unwrap_or_default(),
-            avoided: avoided
-                .map(|node| NodeIndex::from_number(*node).position())
-                .collect(),
+            avoided: avoided.map(|node| NodeIndex::from_number(*node)).collect(),
             sites: scenario.sites(),
-            members: (0..scenario.cluster.nodes as usize).collect(),
+            members: NodeIndex::all(scenario.cluster.nodes as usize).collect(),
             members_due_ns: MEMBERS_AGE_NS_MAX,
             n: scenario.cluster.n,
             ring: None,
@@ -45,11 +43,11 @@ impl Router {
         }
     }
 
-    pub fn members(&self) -> &[usize] {
+    pub fn members(&self) -> &[NodeIndex] {
         &self.members
     }
 
-    pub fn zone_of(&self, client: usize) -> Option<&str> {
+    pub fn zone_of(&self, client: ClientIndex) -> Option<&str> {
         self.sites.zone_of_client(client)
     }
 
@@ -64,7 +62,7 @@ impl Router {
     }
 
     /// Replaces the members, unless there are none.
-    pub fn set_members(&mut self, mut members: Vec<usize>) {
+    pub fn set_members(&mut self, mut members: Vec<NodeIndex>) {
         if !members.is_empty() {
             members.sort_unstable();
             self.members = members;
@@ -77,10 +75,16 @@ impl Router {
 
     /// Picks the node for a first attempt from the random `bits`. Every routing policy uses exactly one
     /// random number, so that runs that differ only in routing have the same visits.
-    pub fn first_node(&self, client: usize, key: &Key, last_node: Option<usize>, bits: u64) -> usize {
+    pub fn first_node(
+        &self,
+        client: ClientIndex,
+        key: &Key,
+        last_node: Option<NodeIndex>,
+        bits: u64,
+    ) -> NodeIndex {
         let homes = self.known_homes(key);
         let candidates = if homes.is_empty() { &self.members } else { &homes };
-        let near: Vec<usize> = candidates
+        let near: Vec<NodeIndex> = candidates
             .iter()
             .copied()
             .filter(|node| self.sites.is_near(client, *node))
@@ -90,7 +94,7 @@ impl Router {
         let first = if self.routing == Routing::Sticky {
             let own = last_node.or_else(|| self.sites.neighbour(client));
             own.filter(|node| self.members.contains(node))
-                .unwrap_or(candidates[client % candidates.len()])
+                .unwrap_or(candidates[client.position() % candidates.len()])
         } else {
             candidates[pick(bits, candidates.len())]
         };
@@ -103,13 +107,13 @@ impl Router {
     }
 
     /// Returns the node for a retry of a request that `client` first sent to `first`.
-    pub fn node_of_retry(&self, client: usize, key: &Key, first: usize, retry: usize) -> usize {
+    pub fn node_of_retry(&self, client: ClientIndex, key: &Key, first: NodeIndex, retry: usize) -> NodeIndex {
         let nodes = self.attempts(client, key, first);
         nodes[retry % nodes.len()]
     }
 
     /// Returns `first` and the members after it, preferring known homes, and then the client's own zone.
-    fn attempts(&self, client: usize, key: &Key, first: usize) -> Vec<usize> {
+    fn attempts(&self, client: ClientIndex, key: &Key, first: NodeIndex) -> Vec<NodeIndex> {
         let homes = self.known_homes(key);
         let mut nodes = vec![first];
         nodes.extend(self.members.iter().filter(|node| **node != first));
@@ -124,14 +128,14 @@ impl Router {
     }
 
     /// Returns the members that are homes of `key` in the clients' ring.
-    fn known_homes(&self, key: &Key) -> Vec<usize> {
+    fn known_homes(&self, key: &Key) -> Vec<NodeIndex> {
         let (Routing::Ring, Some(ring)) = (self.routing, &self.ring) else {
             return Vec::new();
         };
 
         ring.read_homes(ring.partition(key.token()), self.n)
             .iter()
-            .map(|home| NodeIndex::from_id(*home).position())
+            .map(|home| NodeIndex::from_id(*home))
             .filter(|home| self.members.binary_search(home).is_ok())
             .collect()
     }

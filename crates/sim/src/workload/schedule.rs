@@ -12,6 +12,7 @@ use super::playback::Playback;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, Latency, RequestKind, VisitSpec};
 use crate::streams::{Stream, Streams};
+use crate::util::index::ClientIndex;
 
 /// A visit that has yet to start.
 #[derive(Clone, Debug)]
@@ -46,7 +47,7 @@ pub enum Task {
 #[derive(Debug)]
 enum Source {
     /// The remaining visits of each client, earliest first.
-    Listed(BTreeMap<usize, VecDeque<VisitSpec>>),
+    Listed(BTreeMap<ClientIndex, VecDeque<VisitSpec>>),
     File(Playback),
     Open(BTreeMap<usize, Arrivals>),
     Closed {
@@ -108,8 +109,8 @@ impl Schedule {
     }
 
     /// Returns the next visit of `client`, which is now idle. A closed loop draws its pause from `stream`.
-    pub fn claim(&mut self, client: usize, now_ns: u64, stream: &mut Stream) -> Option<Arrival> {
-        let queue = self.queues[client];
+    pub fn claim(&mut self, client: ClientIndex, now_ns: u64, stream: &mut Stream) -> Option<Arrival> {
+        let queue = self.queues[client.position()];
         *self.idle.entry(queue).or_default() += 1;
 
         let (at_ns, task) = match (self.unloaded.next(), &mut self.source) {
@@ -142,8 +143,8 @@ impl Schedule {
         })
     }
 
-    pub fn on_busy(&mut self, client: usize) {
-        if let Some(idle) = self.idle.get_mut(&self.queues[client]) {
+    pub fn on_busy(&mut self, client: ClientIndex) {
+        if let Some(idle) = self.idle.get_mut(&self.queues[client.position()]) {
             *idle = idle.saturating_sub(1);
         }
     }
@@ -189,10 +190,10 @@ impl Source {
         let mut script = script.to_vec();
         script.sort_by_key(|visit| visit.at);
 
-        let mut visits: BTreeMap<usize, VecDeque<VisitSpec>> = BTreeMap::new();
+        let mut visits: BTreeMap<ClientIndex, VecDeque<VisitSpec>> = BTreeMap::new();
         for visit in script {
             visits
-                .entry(visit.client as usize - 1)
+                .entry(ClientIndex::from_number(visit.client))
                 .or_default()
                 .push_back(visit);
         }

@@ -7,7 +7,7 @@ use super::client::{FinishedRequest, OperationKind};
 use super::{Clients, WriteSet};
 use crate::report::operations::{OperationRow, Staleness};
 use crate::scenario::counter::Counter;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::KeyIndex;
 
 impl Clients {
     /// Measures the request that [`Self::on_response`] has just ended, if any, and returns its row.
@@ -76,7 +76,7 @@ impl Clients {
 
     /// Returns the time from which a write that starts is known to be newer than `returned`. Also makes
     /// `shown` forget the writes that started before the returned ones.
-    fn single_value_cutoff(&self, key: usize, returned: &Siblings, shown: &mut WriteSet) -> u64 {
+    fn single_value_cutoff(&self, key: KeyIndex, returned: &Siblings, shown: &mut WriteSet) -> u64 {
         // A get that finds nothing counts as returning the reaped tombstone.
         let reaped = if returned.is_empty() {
             self.truth.latest_delete_in(key, shown)
@@ -116,11 +116,11 @@ impl Clients {
         let returned = finished.answer.as_ref().map(|answer| &answer.siblings);
 
         OperationRow {
-            client: client as u32 + 1,
+            client: client.number(),
             zone: self.router.zone_of(client),
-            node: NodeIndex::from_position(node).number(),
+            node: node.number(),
             key: self.key_name(key),
-            partition: self.keys()[key].token().partition(self.partitions).0,
+            partition: self.key(key).token().partition(self.partitions).0,
             kind: kind.into(),
             request,
             start_us: finished.start_ns / 1_000,

@@ -14,6 +14,7 @@ use crate::report::operations::Staleness;
 use crate::report::{Measurements, Requests};
 use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
+use crate::util::index::{ClientIndex, KeyIndex};
 
 /// With fewer requests, their availability says little.
 const FINAL_REQUESTS_MIN: u64 = 10;
@@ -60,11 +61,11 @@ impl Statistics {
         *self.counts.entry(counter).or_default() += 1;
     }
 
-    pub fn on_sent(&mut self, client: usize, key: usize, sent_ns: u64) {
+    pub fn on_sent(&mut self, client: ClientIndex, key: KeyIndex, sent_ns: u64) {
         self.gaps.begin(client, key, sent_ns);
     }
 
-    pub fn on_ended(&mut self, client: usize, now_ns: u64, has_succeeded: bool) {
+    pub fn on_ended(&mut self, client: ClientIndex, now_ns: u64, has_succeeded: bool) {
         self.gaps
             .end(client, now_ns, has_succeeded.then_some(()).ok_or(()));
     }

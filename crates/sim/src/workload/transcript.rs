@@ -17,13 +17,14 @@ use super::client::{Action, Edit};
 use super::value::Items;
 use super::{Clients, PutCondition};
 use crate::scenario::KindSpec;
+use crate::util::index::{ClientIndex, KeyIndex};
 
 /// The requests of a run, each from its first attempt to its last response, and the final reads.
 #[derive(Clone, Debug, Default)]
 pub struct Transcript {
     entries: Vec<Entry>,
     /// The index of each client's pending entry.
-    pending: BTreeMap<usize, usize>,
+    pending: BTreeMap<ClientIndex, usize>,
     deletes: BTreeSet<WriteId>,
     latest: Moment,
     clients: usize,
@@ -40,9 +41,9 @@ pub struct Transcript {
 #[derive(Clone, Debug)]
 struct Entry {
     /// `None` for a final read.
-    client: Option<usize>,
+    client: Option<ClientIndex>,
     request: RequestId,
-    key: usize,
+    key: KeyIndex,
     operation: Operation,
     began: Moment,
     end: Option<(Moment, Outcome)>,
@@ -90,7 +91,7 @@ struct Moment {
 
 impl Transcript {
     /// Returns the key, ID and outcome of each plain write.
-    pub(crate) fn writes(&self) -> impl Iterator<Item = (usize, WriteId, Outcome)> {
+    pub(crate) fn writes(&self) -> impl Iterator<Item = (KeyIndex, WriteId, Outcome)> {
         self.entries.iter().filter_map(|entry| match entry.operation {
             Operation::Write { id, .. } => Some((entry.key, id, entry.outcome())),
             _ => None,
@@ -138,7 +139,7 @@ impl Clients {
     }
 
     /// Adds the pending request of `client`.
-    pub(super) fn transcribe_request(&mut self, client: usize, now_ns: u64) {
+    pub(super) fn transcribe_request(&mut self, client: ClientIndex, now_ns: u64) {
         let Some(mut transcript) = self.transcript.take() else {
             return;
         };
@@ -190,7 +191,7 @@ impl Clients {
     /// Ends the pending entry of `client`. `state` is what it read, or what its write conflicted with.
     pub(super) fn transcribe_response(
         &mut self,
-        client: usize,
+        client: ClientIndex,
         now_ns: u64,
         outcome: Outcome,
         state: Option<&Siblings>,
@@ -206,7 +207,7 @@ impl Clients {
         self.transcript = Some(transcript);
     }
 
-    pub(crate) fn transcribe_final_read(&mut self, key: usize, now_ns: u64, state: &Siblings) {
+    pub(crate) fn transcribe_final_read(&mut self, key: KeyIndex, now_ns: u64, state: &Siblings) {
         let Some(mut transcript) = self.transcript.take() else {
             return;
         };
@@ -224,7 +225,7 @@ impl Clients {
         self.transcript = Some(transcript);
     }
 
-    fn found(&self, transcript: &Transcript, key: usize, state: &Siblings) -> Found {
+    fn found(&self, transcript: &Transcript, key: KeyIndex, state: &Siblings) -> Found {
         if matches!(self.spec.kind, KindSpec::DataTypes { .. }) {
             return Found {
                 fields: self.log.readings(&self.truth, key, state),

@@ -18,6 +18,7 @@ use cartwheel_core::version::{Siblings, Value, Version};
 
 use super::changes::{Change, with_amount};
 use super::{Obsolete, WriteSet, write_id};
+use crate::util::index::{ClientIndex, KeyIndex};
 use crate::util::lookup::Lookup;
 
 /// The writes that clients have started, except those that the run has forgotten.
@@ -27,7 +28,7 @@ pub struct Truth {
     /// IDs start at 1.
     last_id: u64,
     by_request: Lookup<RequestId, WriteId>,
-    writes_by_key: BTreeMap<usize, KeyWrites>,
+    writes_by_key: BTreeMap<KeyIndex, KeyWrites>,
     /// Whether the values come from real clients, and so contain no write IDs.
     is_unknown: bool,
     /// The changes to data types, in order of completion.
@@ -51,14 +52,14 @@ struct KeyWrites {
 
 #[derive(Debug, Default)]
 struct WriteRecord {
-    key: usize,
+    key: KeyIndex,
     /// The index of the write among the writes of its key.
     place: usize,
     /// The write itself, and everything that its client had seen, directly or transitively.
     known_writes: WriteSet,
     deletes: bool,
     request: Option<RequestId>,
-    client: usize,
+    client: ClientIndex,
     /// The number of acknowledged writes to the same key when this write started.
     earlier_acknowledgements: usize,
     /// The index of this write among the acknowledged writes of its key, or `None` until it is acknowledged.
@@ -66,7 +67,7 @@ struct WriteRecord {
     began_ns: u64,
     acknowledged_ns: Option<u64>,
     /// The clients that have read the write, sorted.
-    readers: Vec<u32>,
+    readers: Vec<ClientIndex>,
 }
 
 impl Truth {
@@ -92,7 +93,7 @@ impl Truth {
     }
 
     /// Records a new write to `key` by a client that had seen `seen`. Returns the ID of the write.
-    pub fn begin(&mut self, key: usize, seen: &BTreeSet<WriteId>, deletes: bool) -> WriteId {
+    pub fn begin(&mut self, key: KeyIndex, seen: &BTreeSet<WriteId>, deletes: bool) -> WriteId {
         self.last_id += 1;
         let id = WriteId(self.last_id);
         let of_key = self.writes_by_key.entry(key).or_default();
@@ -123,7 +124,7 @@ impl Truth {
     }
 
     /// Records the client of `write`. Call this when the write starts, which [`Self::follows`] relies on.
-    pub(crate) fn set_client(&mut self, write: WriteId, client: usize) {
+    pub(crate) fn set_client(&mut self, write: WriteId, client: ClientIndex) {
         if let Some(record) = self.writes.get_mut(&write) {
             record.client = client;
             record.earlier_acknowledgements = self
@@ -239,7 +240,7 @@ impl Truth {
     }
 
     /// Returns the index of the key of `write`.
-    pub(crate) fn key_of(&self, write: WriteId) -> Option<usize> {
+    pub(crate) fn key_of(&self, write: WriteId) -> Option<KeyIndex> {
         self.get(write).map(|write| write.key)
     }
 
@@ -350,11 +351,11 @@ mod tests {
     #[test]
     fn knowledge_spreads_from_write_to_write_but_not_to_other_keys() {
         let mut truth = Truth::default();
-        let elsewhere = truth.begin(1, &BTreeSet::new(), false);
-        let first = truth.begin(0, &BTreeSet::new(), false);
-        let second = truth.begin(0, &[first].into(), false);
-        let beside = truth.begin(0, &[first].into(), true);
-        let last = truth.begin(0, &[second].into(), false);
+        let elsewhere = truth.begin(KeyIndex::new(1), &BTreeSet::new(), false);
+        let first = truth.begin(KeyIndex::FIRST, &BTreeSet::new(), false);
+        let second = truth.begin(KeyIndex::FIRST, &[first].into(), false);
+        let beside = truth.begin(KeyIndex::FIRST, &[first].into(), true);
+        let last = truth.begin(KeyIndex::FIRST, &[second].into(), false);
         assert!(truth.has_seen(last, first) && truth.has_seen(last, second));
         assert!(!truth.has_seen(last, beside) && !truth.has_seen(last, last) && !truth.has_seen(first, last));
         assert!(!truth.has_seen(last, elsewhere));
@@ -371,13 +372,13 @@ mod tests {
     fn a_client_follows_its_own_acknowledged_writes() {
         let mut truth = Truth::default();
         let begin = |truth: &mut Truth, client| {
-            let id = truth.begin(0, &BTreeSet::new(), false);
+            let id = truth.begin(KeyIndex::FIRST, &BTreeSet::new(), false);
             truth.set_client(id, client);
             id
         };
-        let [first, unanswered] = [0; 2].map(|client| begin(&mut truth, client));
+        let [first, unanswered] = [0; 2].map(|client| begin(&mut truth, ClientIndex::new(client)));
         truth.mark_acknowledged(first);
-        let [second, other] = [0, 1].map(|client| begin(&mut truth, client));
+        let [second, other] = [0, 1].map(|client| begin(&mut truth, ClientIndex::new(client)));
         assert!(truth.follows(second, first) && !truth.follows(unanswered, first));
         assert!(!truth.follows(second, unanswered) && !truth.follows(other, first));
         truth.mark_acknowledged(second);

@@ -8,7 +8,7 @@ use super::clients::Clients;
 use super::value::Items;
 use crate::scenario::counter::Counter;
 use crate::scenario::{KindSpec, RequestSpec, VisitAction, VisitSpec};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, KeyIndex, NodeIndex};
 
 /// A read-only visit that finds this many versions replaces them with one. Otherwise the versions of blind
 /// puts would accumulate.
@@ -16,7 +16,7 @@ const VERSIONS_MAX: usize = 32;
 
 impl Clients {
     /// Starts a visit, and returns its first request.
-    pub fn begin(&mut self, client: usize, now_ns: u64) -> OutgoingRequest {
+    pub fn begin(&mut self, client: ClientIndex, now_ns: u64) -> OutgoingRequest {
         let VisitSpec {
             at,
             cart,
@@ -24,7 +24,7 @@ impl Clients {
             reads,
             ..
         } = self.take_visit(client, now_ns);
-        let key = cart as usize;
+        let key = KeyIndex::new(cart);
         let arrival_ns = at.ns().min(now_ns);
         if arrival_ns < now_ns {
             self.statistics.count(Counter::LateVisits);
@@ -68,21 +68,22 @@ impl Clients {
     /// Reads the next key, writes, or ends the visit.
     pub(super) fn continue_after_read(
         &mut self,
-        client: usize,
-        key: usize,
-        node: usize,
+        client: ClientIndex,
+        key: KeyIndex,
+        node: NodeIndex,
         more: u32,
         now_ns: u64,
         read: &Answer,
     ) -> NextStep {
         let plan = self.clients[client].plan.as_ref();
         if more > 0
-            && key + 1 < self.keyspace.keys().len()
+            && key.position() + 1 < self.keyspace.keys().len()
             && let Some(first) = plan.and_then(|plan| plan.read)
         {
             let again = RequestSpec { crash: None, ..first };
             let action = Action::Reading { more: more - 1 };
-            return NextStep::Ask(self.start_request(client, key + 1, now_ns, now_ns, action, again));
+            let next = KeyIndex::new(key.index() + 1);
+            return NextStep::Ask(self.start_request(client, next, now_ns, now_ns, action, again));
         }
 
         if plan.is_none_or(|plan| plan.does == VisitAction::Read) {
@@ -108,13 +109,19 @@ impl Clients {
         let mut request = self.choose_request(client, false);
         // A real node does the read and the write of a delete without a context itself.
         if is_blind_delete {
-            request.node = NodeIndex::from_position(node).number();
+            request.node = node.number();
         }
         NextStep::Ask(self.start_request(client, key, now_ns, now_ns, action, request))
     }
 
     /// Returns `None` if the visit would remove from a data type, but finds nothing to remove.
-    fn write_after_read(&mut self, client: usize, key: usize, read: &Answer, now_ns: u64) -> Option<Action> {
+    fn write_after_read(
+        &mut self,
+        client: ClientIndex,
+        key: KeyIndex,
+        read: &Answer,
+        now_ns: u64,
+    ) -> Option<Action> {
         let other = self.choose_other_read(client, key, read, now_ns);
         let (read, read_ns) = match &other {
             Some((other, at_ns)) => (other, *at_ns),
@@ -135,7 +142,12 @@ impl Clients {
         })
     }
 
-    pub(super) fn end_visit(&mut self, client: usize, now_ns: u64, outcome: Result<(), ()>) -> NextStep {
+    pub(super) fn end_visit(
+        &mut self,
+        client: ClientIndex,
+        now_ns: u64,
+        outcome: Result<(), ()>,
+    ) -> NextStep {
         if self.clients[client].is_loading {
             self.statistics.record_load(outcome.is_ok());
         } else {

@@ -8,6 +8,7 @@ use super::client::{Edit, KeyView, PendingWrite};
 use super::clients::Clients;
 use super::value::{Items, encode};
 use crate::scenario::{KindSpec, Probability, VALUE_BYTES_MAX, VisitAction};
+use crate::util::index::{ClientIndex, KeyIndex};
 
 /// The number of items at which a client checks out its cart, which removes them all.
 const ITEMS_MAX: usize = 32;
@@ -15,7 +16,7 @@ const ITEMS_MAX: usize = 32;
 impl Clients {
     /// Remembers the state of a key that `client` has seen, for later updates without a read. Only YCSB and
     /// request files need this. With a request file, all clients share what they have seen.
-    pub(super) fn remember(&mut self, client: usize, key: usize, shown: &Answer) {
+    pub(super) fn remember(&mut self, client: ClientIndex, key: KeyIndex, shown: &Answer) {
         if self.spec.has_request_file() {
             self.shared_views.insert(key, self.view(shown));
         } else if matches!(self.spec.kind, KindSpec::Ycsb { .. }) {
@@ -24,7 +25,7 @@ impl Clients {
         }
     }
 
-    pub(super) fn recall(&self, client: usize, key: usize) -> KeyView {
+    pub(super) fn recall(&self, client: ClientIndex, key: KeyIndex) -> KeyView {
         let views = if self.spec.has_request_file() {
             &self.shared_views
         } else {
@@ -41,7 +42,7 @@ impl Clients {
     }
 
     /// Deletes the key, or merges the versions that were read and modifies the result.
-    pub(super) fn decide(&mut self, client: usize, key: usize, read: &Answer) -> PendingWrite {
+    pub(super) fn decide(&mut self, client: ClientIndex, key: KeyIndex, read: &Answer) -> PendingWrite {
         let seen = self.view(read);
         let planned = self.clients[client]
             .plan
@@ -62,7 +63,7 @@ impl Clients {
         self.write_items(client, key, seen, Items::of(&read.siblings))
     }
 
-    pub(super) fn delete(&mut self, client: usize, key: usize, seen: KeyView) -> PendingWrite {
+    pub(super) fn delete(&mut self, client: ClientIndex, key: KeyIndex, seen: KeyView) -> PendingWrite {
         let id = self.truth.begin(key, &seen.writes, true);
         self.truth.set_client(id, client);
         let what = format!("deletes the {}", self.spec.kind.noun());
@@ -76,7 +77,7 @@ impl Clients {
     }
 
     /// Returns the size in bytes to which the value of the current visit is padded.
-    fn choose_size(&self, client: usize) -> u32 {
+    fn choose_size(&self, client: ClientIndex) -> u32 {
         if let Some(size) = self.clients[client].size {
             return size;
         }
@@ -91,8 +92,8 @@ impl Clients {
 
     pub(super) fn write_items(
         &mut self,
-        client: usize,
-        key: usize,
+        client: ClientIndex,
+        key: KeyIndex,
         seen: KeyView,
         mut items: Items,
     ) -> PendingWrite {
@@ -116,7 +117,7 @@ impl Clients {
     /// report.
     fn change_cart(
         &mut self,
-        client: usize,
+        client: ClientIndex,
         remove: Probability,
         items: &mut Items,
         new: u64,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cartwheel_core::ClockReading;
 use cartwheel_core::time::{Instant, Now, WallTime};
 
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// The denominator of a drift in parts per billion.
 const PPB: i64 = 1_000_000_000;

@@ -9,7 +9,7 @@ use cartwheel_core::time::Instant;
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Key, Status};
 
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::{Truth, WriteSet};
 use crate::world::disk::Disk;
 use crate::world::event_queue::EventQueue;

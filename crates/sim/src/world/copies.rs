@@ -9,7 +9,7 @@ use cartwheel_core::version::Siblings;
 use cartwheel_core::{Key, Update};
 
 use super::cluster_snapshot::ClusterSnapshot;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::Disk;
 use crate::world::event_queue::Event;
 

@@ -14,7 +14,7 @@ use crate::report::Traffic;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::streams::{Draws, Streams};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::workload::application::AppInput;
 use crate::world::nemesis::coinciding::Hazard;
 use crate::world::network::LinkFault;
@@ -75,7 +75,7 @@ pub(crate) enum Event {
     },
     /// A client starts a visit, unless the fault phase is over.
     Visit {
-        client: usize,
+        client: ClientIndex,
     },
     /// A client crashes, unless the response to this call has arrived.
     ClientCrash {
@@ -87,7 +87,7 @@ pub(crate) enum Event {
     },
     /// A crashed client restarts, and retries its request.
     ClientRestart {
-        client: usize,
+        client: ClientIndex,
     },
     /// The fault with this index in the scenario's list starts.
     Fault {

@@ -20,7 +20,7 @@ pub(crate) use self::segments::{RETRANSMISSION_NS, Segment};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
 use crate::streams::{Draws, Streams};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::world::event_queue::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 
 /// The kind number of clock queries and their replies, which no message uses.
@@ -280,7 +280,7 @@ impl Network {
     fn draw_transit(&self, from: NodeIndex, to: NodeIndex, seed: EventSeed, leg: Leg) -> Transit {
         let mut draws = seed.draws();
         let latency = self.wars.get(leg as usize).unwrap_or(&self.spec.latency);
-        let distance = self.sites.between_nodes(from.position(), to.position());
+        let distance = self.sites.between_nodes(from, to);
 
         let latency_ns = latency.sample_with(distance, &mut draws);
         let is_lost = draws.happens(self.spec.loss.chance());
@@ -339,7 +339,7 @@ impl Network {
             kind: INQUIRY_KIND,
         };
         let mut draws = self.event_seeds.seed(now_ns, place, Subject::NONE).draws();
-        let distance = self.sites.between_nodes(from.position(), to.position());
+        let distance = self.sites.between_nodes(from, to);
         let latency = self.spec.latency.sample_with(distance, &mut draws);
 
         if self.is_cut((from, to)) {
@@ -351,8 +351,8 @@ impl Network {
     }
 
     /// Returns whether a request from `client` to `node` would be lost now, and whether a response would be.
-    pub fn cuts_off(&self, client: usize, node: NodeIndex) -> [bool; 2] {
-        let Some(neighbour) = self.sites.neighbour(client).map(NodeIndex::from_position) else {
+    pub fn cuts_off(&self, client: ClientIndex, node: NodeIndex) -> [bool; 2] {
+        let Some(neighbour) = self.sites.neighbour(client) else {
             return [false; 2];
         };
         [self.is_cut((neighbour, node)), self.is_cut((node, neighbour))]
@@ -375,14 +375,14 @@ impl Network {
     }
 
     /// Returns how long a request takes from `client` to `node`.
-    pub fn request_latency_ns(&self, client: usize, node: NodeIndex, draws: &mut Draws) -> u64 {
-        let [distance, _] = self.sites.round_trip(client, node.position());
+    pub fn request_latency_ns(&self, client: ClientIndex, node: NodeIndex, draws: &mut Draws) -> u64 {
+        let [distance, _] = self.sites.round_trip(client, node);
         self.spec.client_latency().sample_with(distance, draws)
     }
 
     /// Returns how long a response takes from `node` to `client`.
-    pub fn response_latency_ns(&self, client: usize, node: NodeIndex, draws: &mut Draws) -> u64 {
-        let [_, distance] = self.sites.round_trip(client, node.position());
+    pub fn response_latency_ns(&self, client: ClientIndex, node: NodeIndex, draws: &mut Draws) -> u64 {
+        let [_, distance] = self.sites.round_trip(client, node);
         self.spec.client_latency().sample_with(distance, draws)
     }
 

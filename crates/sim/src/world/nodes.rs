@@ -20,7 +20,7 @@ use super::network::Network;
 use super::network::links::Links;
 use crate::scenario::file::ScenarioFile;
 use crate::streams::{Component, Streams};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::{ClusterSnapshot, Rings};
 
@@ -149,8 +149,8 @@ impl Nodes {
             .clone()
     }
 
-    /// Returns the positions of the members in the latest saved state, even of those that are down.
-    pub fn members(&self) -> Vec<usize> {
+    /// Returns the members in the latest saved state, even of those that are down.
+    pub fn members(&self) -> Vec<NodeIndex> {
         let saved = self
             .remaining()
             .filter_map(|process| process.disk.cluster.as_ref());
@@ -162,7 +162,7 @@ impl Nodes {
             .filter(|node| {
                 latest.status(*node) != Some(MemberStatus::Joining) && !self.is_former_member(*node)
             })
-            .map(|node| NodeIndex::from_id(node).position())
+            .map(NodeIndex::from_id)
             .collect()
     }
 

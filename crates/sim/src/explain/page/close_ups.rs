@@ -15,7 +15,7 @@ use crate::trace::close_ups::{CartAccess, ClusterView, ViewOrigin};
 use crate::trace::record_change::State;
 use crate::trace::recording::Detail;
 use crate::trace::{Lane, Recording};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// The number of partitions whose owners a view shows. Larger rings are sampled.
 const OWNERS_MAX: usize = 32;

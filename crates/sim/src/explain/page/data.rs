@@ -16,7 +16,7 @@ use super::{close_ups, wording};
 use crate::trace::fields::Field;
 use crate::trace::recording::{Detail, StepKind};
 use crate::trace::{Lane, MessageKind, MessageOutcome, MessagePurpose, Recording, Step, request_name};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::join;
 
 /// The number of fallbacks that the ring view shows for a key.

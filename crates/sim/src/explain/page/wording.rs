@@ -8,7 +8,7 @@ use crate::trace::close_ups::Liveness;
 use crate::trace::fields::{Error, Field, UpdateKind};
 use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind, MessageTrace, Recording, Step};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// Returns the name of a message's kind. A request without its quorum is not refused: nodes may have stored it.
 pub fn kind(message: &MessageTrace) -> &'static str {

@@ -13,7 +13,7 @@ use cartwheel_core::storage::Ticket;
 
 use crate::scenario::DiskSpeeds;
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// Each access has a weight of one in this many in the moving average of their durations.
 const AVERAGE_WINDOW: u64 = 32;

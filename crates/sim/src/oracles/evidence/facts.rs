@@ -15,8 +15,8 @@ use super::limits::HintRoom;
 use super::service::ServiceRecord;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
+use crate::util::index::NodeIndex;
 use crate::util::lookup::Lookup;
-use crate::util::node_index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]

@@ -4,8 +4,8 @@ use cartwheel_core::Key;
 use cartwheel_core::id::{OpId, RequestId};
 use cartwheel_core::message::ForwardMessage;
 
+use crate::util::index::NodeIndex;
 use crate::util::lookup::Lookup;
-use crate::util::node_index::NodeIndex;
 
 /// A forwarder, and a node to which it has sent a put.
 type Ends = (NodeIndex, NodeIndex);

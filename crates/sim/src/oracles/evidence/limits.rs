@@ -9,7 +9,7 @@ use cartwheel_core::version::{SIBLINGS_MAX, Siblings, Value};
 use cartwheel_core::{Change, Config, Key, Update};
 
 use crate::scenario::ClusterSpec;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Disk;
 

@@ -53,8 +53,8 @@ impl RequestSamples {
                 .key(key)
                 .request(request.request.0)
                 .at_ns(now_ns)
-                .client(request.client as u32 + 1)
-                .node(request.node as u32 + 1)
+                .client(request.client.number())
+                .node(request.node.number())
                 .found_by(check, format!("the {kind} {name} of {key} {what} at {at}"))
         };
 

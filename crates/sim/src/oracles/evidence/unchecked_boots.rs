@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::id::{NodeId, StoreId};
 
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Disk;
 

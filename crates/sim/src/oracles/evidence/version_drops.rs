@@ -6,8 +6,8 @@ use cartwheel_check::WriteId;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Siblings, Version};
 
+use crate::util::index::NodeIndex;
 use crate::util::lookup::Lookup;
-use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Truth;
 use crate::world::clock::since_epoch;

@@ -26,7 +26,7 @@ use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 

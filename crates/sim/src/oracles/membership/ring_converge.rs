@@ -21,7 +21,7 @@ use cartwheel_core::membership::{Cluster, MemberStatus, Members};
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 

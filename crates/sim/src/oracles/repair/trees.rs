@@ -5,7 +5,7 @@ use cartwheel_check::ViolationKind;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::disk::Disk;
 

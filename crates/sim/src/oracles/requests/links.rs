@@ -15,7 +15,7 @@ use cartwheel_wire::{DeltaWriter, encode_message};
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::network::links::{LinkOracle, Turn};
 

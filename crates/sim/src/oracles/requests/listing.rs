@@ -39,7 +39,7 @@ use crate::oracles::findings::found;
 use crate::oracles::versions::expiry::ExpiryOracle;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::{readable, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::indexer;

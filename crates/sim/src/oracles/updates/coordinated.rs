@@ -13,7 +13,7 @@ use crate::oracles::versions::dots::IssuedDot;
 use crate::oracles::versions::once_per_request::is_renewal;
 use crate::oracles::versions::siblings::{has_stray_copy, pruned_dots};
 use crate::oracles::versions::version_with;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 

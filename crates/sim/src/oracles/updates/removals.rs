@@ -8,7 +8,7 @@ use cartwheel_core::{Key, Update};
 
 use crate::oracles::Oracle;
 use crate::oracles::repair::handoff::{HandoffOracle, Removal};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {

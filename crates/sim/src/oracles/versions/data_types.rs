@@ -28,6 +28,7 @@ use super::merged;
 use crate::oracles::Findings;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
+use crate::util::index::KeyIndex;
 use crate::workload::changes::{Change, Effect, effect, has_seen};
 use crate::workload::log::text;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -189,7 +190,7 @@ impl DataTypeOracle {
         } else {
             snapshot.truth.changes()
         };
-        let keys: BTreeMap<usize, &Key> = changes.iter().map(|(change, key)| (change.key, key)).collect();
+        let keys: BTreeMap<KeyIndex, &Key> = changes.iter().map(|(change, key)| (change.key, key)).collect();
         findings.count(Invariant::Merged, changes.len());
 
         let states: Vec<Siblings> = keys

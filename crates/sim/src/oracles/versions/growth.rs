@@ -15,8 +15,8 @@ use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
+use crate::util::index::NodeIndex;
 use crate::util::lookup::Lookup;
-use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 
 /// The default of `past_entries_max` on real nodes.

@@ -15,7 +15,7 @@ use crate::oracles::findings::found;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 

@@ -16,7 +16,7 @@ use super::version_with;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;

@@ -19,7 +19,7 @@ use crate::run::observers::Observers;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{AppVisit, Span};
 pub use crate::trace::operation_in_words;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 pub use crate::workload::AttemptFailure;
 pub use crate::workload::application::{AppInput, Ticket};
 use crate::workload::{AppAttempt, OutgoingRequest};
@@ -99,7 +99,7 @@ pub(crate) struct Host<'a> {
     application: Option<&'a mut dyn Application>,
     pub indexer: Indexer,
     /// The remaining visits of each client in reverse order, if the scenario lists them.
-    listed: BTreeMap<usize, Vec<AppVisit>>,
+    listed: BTreeMap<ClientIndex, Vec<AppVisit>>,
     /// The visits that have begun, for the explicit scenario.
     visits: Vec<AppVisit>,
     attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
@@ -133,7 +133,7 @@ impl<'a> Host<'a> {
     fn new(scenario: &ScenarioFile, application: &'a mut dyn Application) -> Self {
         let mut listed = BTreeMap::<_, Vec<_>>::new();
         for visit in &scenario.app_visit {
-            let client = visit.client as usize - 1;
+            let client = ClientIndex::from_number(visit.client);
             listed.entry(client).or_default().push(visit.clone());
         }
         for visits in listed.values_mut() {
@@ -155,7 +155,7 @@ impl<'a> Host<'a> {
         }
     }
 
-    fn next_visit_ns(&self, client: usize) -> Option<u64> {
+    fn next_visit_ns(&self, client: ClientIndex) -> Option<u64> {
         Some(self.listed.get(&client)?.last()?.at.ns())
     }
 }
@@ -195,7 +195,7 @@ impl Cluster<'_, '_> {
     }
 
     /// Schedules a client's next visit.
-    pub fn resume(&mut self, client: usize) {
+    pub fn resume(&mut self, client: ClientIndex) {
         let now = self.0.queue.now();
         let simulator = &mut *self.0;
         let pause = if simulator.scenario.app_visit.is_empty() {
@@ -262,8 +262,7 @@ impl Cluster<'_, '_> {
     }
 
     /// Returns what `client` would find if it connected to `node` now.
-    pub fn link(&mut self, client: usize, node: u32) -> Link {
-        let node = NodeIndex::new(node);
+    pub fn link(&mut self, client: ClientIndex, node: NodeIndex) -> Link {
         let simulator = &mut *self.0;
         if simulator.network.cuts_off(client, node).contains(&true) {
             return Link::Cut;
@@ -291,7 +290,7 @@ impl Cluster<'_, '_> {
     pub fn execute(
         &mut self,
         ticket: Ticket,
-        (client, node): (usize, u32),
+        (client, node): (ClientIndex, NodeIndex),
         (request, key, op): (RequestId, Key, ClientOp),
         timeout: Option<Duration>,
     ) -> CallId {
@@ -299,7 +298,7 @@ impl Cluster<'_, '_> {
         let timeout =
             timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
         let sent = OutgoingRequest {
-            node: node as usize,
+            node,
             request,
             key,
             op,
@@ -422,7 +421,7 @@ impl<'a> Simulator<'a> {
         false
     }
 
-    pub fn begin_application_visit(&mut self, client: usize) {
+    pub fn begin_application_visit(&mut self, client: ClientIndex) {
         let at = Span::from_ns(self.queue.now());
         let listed = self.host().listed.get_mut(&client).and_then(Vec::pop);
         let visit = match listed {
@@ -435,7 +434,7 @@ impl<'a> Simulator<'a> {
     }
 
     /// Draws a visit from one random number. Its upper half picks the name, and its lower half is the seed.
-    fn draw_application_visit(&mut self, client: usize, at: Span) -> AppVisit {
+    fn draw_application_visit(&mut self, client: ClientIndex, at: Span) -> AppVisit {
         let drawn = self.clients.draw(client);
         let host = self.host();
         let names = host
@@ -444,7 +443,7 @@ impl<'a> Simulator<'a> {
             .map_or(&[][..], |application| application.visits());
         AppVisit {
             at,
-            client: client as u32 + 1,
+            client: client.number(),
             name: names[(drawn >> 32) as usize % names.len()].clone(),
             id: host.visits.len() as u64 + 1,
             seed: drawn as u32,

@@ -12,7 +12,7 @@ use cartwheel_core::{Key, Needs};
 use super::listings::Listings;
 use crate::scenario::Span;
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::world::event_queue::event_seeds::EventSeed;
 use crate::world::event_queue::{Event, EventQueue};
 
@@ -22,7 +22,7 @@ const RESPONSE_TIME_NS: u64 = 100_000_000;
 /// One attempt of a client's request.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    pub client: usize,
+    pub client: ClientIndex,
     pub node: NodeIndex,
     pub key: Key,
     /// The required quorum, according to the node's bucket properties when the request arrived.

@@ -19,7 +19,7 @@ use crate::oracles::{Attempts, requested_needs};
 use crate::run::Simulator;
 use crate::run::clients::calls::Call;
 use crate::scenario::Span;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::OutgoingRequest;
 use crate::workload::changes::has_seen;
 
@@ -118,7 +118,7 @@ impl Simulator<'_> {
 
         let facts = Violation::of(ViolationKind::FailedRequest)
             .key(&call.key)
-            .client(call.client as u32 + 1)
+            .client(call.client.number())
             .node(call.node.number())
             .at_ns(self.queue.now());
         self.attempts_like(call).on_failure(call.is_delete, facts.clone());

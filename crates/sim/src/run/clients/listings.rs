@@ -14,7 +14,7 @@ use crate::run::observers::meter::Meter;
 use crate::run::operator::settings::bucket_of;
 use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{KeyIndex, NodeIndex};
 use crate::workload::Clients;
 use crate::workload::entries::PREFIX;
 use crate::world::disk::INDEX;
@@ -195,8 +195,10 @@ impl Listings {
         let mut listings = Vec::new();
         for (number, (node, names)) in round.results.range(..u64::from(buckets)) {
             // The workload's keys are assigned to its buckets in turn.
-            let of_bucket = (*number as usize..keys.len()).step_by(buckets as usize);
-            let (found, deleted): (Vec<usize>, Vec<usize>) = of_bucket
+            let of_bucket = (*number as usize..keys.len())
+                .step_by(buckets as usize)
+                .map(KeyIndex::from_position);
+            let (found, deleted): (Vec<KeyIndex>, Vec<KeyIndex>) = of_bucket
                 .filter(|key| clients.log.is_written(*key))
                 .partition(|key| reads.found.contains(key));
             let bucket = keys[*number as usize].bucket();
@@ -207,7 +209,10 @@ impl Listings {
                     .filter(|name| !name.starts_with(PREFIX.as_bytes()))
                     .map(|name| Key::new(bucket, name).to_string())
                     .collect(),
-                found: found.into_iter().map(|key| keys[key].to_string()).collect(),
+                found: found
+                    .into_iter()
+                    .map(|key| keys[key.position()].to_string())
+                    .collect(),
                 deleted: deleted.len() as u64,
             });
         }

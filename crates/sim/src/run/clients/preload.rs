@@ -8,7 +8,7 @@ use cartwheel_core::version::{Actor, Expiry, Pruning, Siblings};
 use cartwheel_core::{Answer, Change, ClientOp, Key, Update, Writer};
 
 use crate::run::Simulator;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::workload::OutgoingRequest;
 
 /// The timestamp of loaded values, which is in the past of even the slowest clock.
@@ -25,8 +25,8 @@ impl Simulator<'_> {
     pub fn load_keys(&mut self) {
         let ring = self.nodes.latest_ring();
         let policy = self.scenario.policy();
-        while self.clients.has_key_to_load(0) {
-            let put = self.clients.begin(0, 0);
+        while self.clients.has_key_to_load(ClientIndex::FIRST) {
+            let put = self.clients.begin(ClientIndex::FIRST, 0);
             let key = &put.key;
             let homes = ring.read_homes(ring.partition(key.token()), self.scenario.cluster.n);
 
@@ -50,7 +50,8 @@ impl Simulator<'_> {
                 dot,
                 by: homes.to_vec(),
             };
-            self.clients.on_response(0, 0, Some(Ok(answer)), true);
+            self.clients
+                .on_response(ClientIndex::FIRST, 0, Some(Ok(answer)), true);
         }
     }
 

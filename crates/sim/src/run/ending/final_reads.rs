@@ -7,17 +7,17 @@ use cartwheel_core::id::CallId;
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Answer, ClientError};
 
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{KeyIndex, NodeIndex};
 use crate::workload::Clients;
 
 #[derive(Debug, Default)]
 pub(crate) struct FinalReads {
     /// The keys not yet read, or `None` until the reads start.
-    unread: Option<VecDeque<usize>>,
+    unread: Option<VecDeque<KeyIndex>>,
     /// The key and node of each read in flight.
-    running: BTreeMap<CallId, (usize, NodeIndex)>,
+    running: BTreeMap<CallId, (KeyIndex, NodeIndex)>,
     /// The keys that have a value.
-    pub found: BTreeSet<usize>,
+    pub found: BTreeSet<KeyIndex>,
     /// The time of the last successful read.
     pub last_ns: u64,
 }
@@ -33,9 +33,9 @@ impl FinalReads {
     }
 
     /// Takes up to `count` unread keys.
-    pub fn next_keys(&mut self, clients: &Clients, count: usize) -> Vec<usize> {
+    pub fn next_keys(&mut self, clients: &Clients, count: usize) -> Vec<KeyIndex> {
         let written = || {
-            (0..clients.keys().len())
+            KeyIndex::all(clients.keys().len())
                 .filter(|key| clients.is_written(*key))
                 .collect()
         };
@@ -43,7 +43,7 @@ impl FinalReads {
         unread.drain(..count.min(unread.len())).collect()
     }
 
-    pub fn begin(&mut self, call: CallId, key: usize, node: NodeIndex) {
+    pub fn begin(&mut self, call: CallId, key: KeyIndex, node: NodeIndex) {
         self.running.insert(call, (key, node));
     }
 
@@ -78,6 +78,6 @@ impl FinalReads {
         if answer.siblings.is_found() {
             self.found.insert(key);
         }
-        clients.add_final_read(key, node.position(), now_ns, &answer);
+        clients.add_final_read(key, node, now_ns, &answer);
     }
 }

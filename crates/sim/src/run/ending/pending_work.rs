@@ -12,7 +12,7 @@ use cartwheel_core::time::WallTime;
 use self::WorkKind::{Expiry, Other, Storage};
 use crate::oracles::membership::ring_converge::must_postpone_leave;
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::{counted, seconds};
 use crate::world::event_queue::{Event, EventQueue};
 use crate::world::nodes::Nodes;

@@ -15,7 +15,7 @@ use cartwheel_core::{Input, Node, Outbox, Output};
 
 use super::fault_log::Strike;
 use crate::scenario::Span;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::Disk;
 use crate::world::event_queue::{CopyEvent, Event, EventQueue};
 use crate::world::network::Network;

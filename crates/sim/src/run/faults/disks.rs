@@ -10,7 +10,7 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{DiskDamage, Fault, FaultKind, Trait};
 use crate::streams::Draws;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::errors::ErrorRate;
 use crate::world::disk::{Disk, Loss};
 use crate::world::event_queue::event_seeds::{DiskWork, Subject};

@@ -10,7 +10,7 @@ use cartwheel_core::ring::Ring;
 
 use crate::scenario::faults::{Fault, Trait};
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::Clients;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::nemesis::lossy_nodes;

@@ -9,7 +9,7 @@ use super::{Census, Faults, NO_SUCH_NODE};
 use crate::run::Simulator;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::Disk;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::event_queue::{CopyEvent, Event, FaultEnd, Origin};

@@ -11,7 +11,7 @@ use crate::run::Simulator;
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::trace::record_change::Occasion;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::{Disk, Loss};
 use crate::world::event_queue::Event;
 use crate::world::event_queue::event_seeds::{DiskWork, Subject};

@@ -5,7 +5,7 @@ use super::{Faults, NO_SUCH_NODE, NODE_IS_DOWN};
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::event_queue::Origin;
 use crate::world::network::{LinkFailure, NO_LINK, Network};

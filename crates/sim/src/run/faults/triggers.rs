@@ -11,7 +11,7 @@ use crate::run::observers::meter::Meter;
 use crate::run::operator::Operator;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, Trigger};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::Clients;
 use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nemesis::lossy_nodes;

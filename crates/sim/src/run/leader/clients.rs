@@ -13,7 +13,7 @@ use super::{Event, Run};
 use crate::run::clients::calls::call_expires_ns;
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::workload::NextStep;
 use crate::world::event_queue::event_seeds::{EventPlace, EventSeed, Subject};
 
@@ -36,7 +36,7 @@ pub enum Response {
 }
 
 impl Run<'_> {
-    pub(super) fn continue_client(&mut self, client: usize, next: NextStep) {
+    pub(super) fn continue_client(&mut self, client: ClientIndex, next: NextStep) {
         match next {
             NextStep::Ask(ask) => {
                 let backoff_ns = self.clients.take_backoff_ns(client);
@@ -54,7 +54,7 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn begin_visit(&mut self, client: usize) {
+    pub(super) fn begin_visit(&mut self, client: ClientIndex) {
         if !self.is_fault_phase() && !self.clients.has_late_visit(client, self.now_ns) {
             self.clients.end_visits(client, self.now_ns, &mut |row| {
                 if let Some(on_operation) = &mut self.observers.on_operation {
@@ -78,12 +78,12 @@ impl Run<'_> {
     /// Acknowledges the puts that load the keys, and returns them as the first entries of each group's log.
     pub(super) fn load_keys(&mut self) -> Vec<Vec<Command>> {
         let mut entries = vec![Vec::new(); self.groups.len()];
-        while self.clients.has_key_to_load(0) {
-            let ask = self.clients.begin(0, 0);
-            let (key, put) = self.clients.key_and_put(0);
+        while self.clients.has_key_to_load(ClientIndex::FIRST) {
+            let ask = self.clients.begin(ClientIndex::FIRST, 0);
+            let (key, put) = self.clients.key_and_put(ClientIndex::FIRST);
             let group = self.groups.of_key(&ask.key);
             let entry = Command::Request(Rc::new(Request {
-                client: 0,
+                client: ClientIndex::FIRST,
                 id: ask.request,
                 key,
                 group,
@@ -93,16 +93,16 @@ impl Run<'_> {
             let mut store = Store::default();
             store.apply(&entry);
             self.clients
-                .on_response(0, 0, Some(Ok(answer(&store.read(key)))), true);
+                .on_response(ClientIndex::FIRST, 0, Some(Ok(answer(&store.read(key)))), true);
             entries[group].push(entry);
         }
         entries
     }
 
-    pub(super) fn begin_attempt(&mut self, client: usize, crash_after_ns: Option<u64>) {
+    pub(super) fn begin_attempt(&mut self, client: ClientIndex, crash_after_ns: Option<u64>) {
         let ask = self.clients.ask(client);
         let (key, put) = self.clients.key_and_put(client);
-        let node = NodeIndex::from_position(ask.node);
+        let node = ask.node;
         let group = self.groups.of_key(&ask.key);
         let request = Rc::new(Request {
             client,

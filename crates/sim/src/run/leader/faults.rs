@@ -7,7 +7,7 @@ use crate::run::faults::fault_log::FaultLog;
 use crate::run::faults::target::{FaultTarget, Stop};
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::event_queue::Origin;
 use crate::world::network::{LinkFailure, LinkFault, Network};

@@ -8,7 +8,7 @@ use cartwheel_core::ring::{Partition, Ring};
 
 use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 #[derive(Debug)]
 pub struct Groups {

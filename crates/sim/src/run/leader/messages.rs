@@ -13,7 +13,7 @@ use super::nodes::NodeInput;
 use super::reads::Question;
 use super::store::{Command, Outcome, Request};
 use crate::report::Traffic;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::event_seeds::Subject;
 use crate::world::network::Leg;
 

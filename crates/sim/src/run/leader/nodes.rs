@@ -15,7 +15,7 @@ use super::replica::{Replica, Waiter};
 use super::router::Router;
 use super::store::{Command, Outcome, Request};
 use crate::streams::Component;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::event_queue::event_seeds::{DiskWork, EventPlace, Subject};
 use crate::world::nodes::process::Downtime;

@@ -9,12 +9,12 @@ use cartwheel_core::id::CallId;
 use omnipaxos::ballot_leader_election::Ballot;
 
 use super::replica::Waiter;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 
 /// A leader's question whether it still leads with `ballot`, asked for one get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Question {
-    pub client: usize,
+    pub client: ClientIndex,
     pub call: CallId,
     pub ballot: Ballot,
 }
@@ -22,7 +22,7 @@ pub struct Question {
 #[derive(Default)]
 pub struct PendingReads {
     /// At most one per client.
-    reads: BTreeMap<usize, PendingRead>,
+    reads: BTreeMap<ClientIndex, PendingRead>,
     pub unsent: Vec<Question>,
 }
 
@@ -73,7 +73,7 @@ impl PendingReads {
     /// Removes and returns the gets that the leader of a group with `homes` members may answer after applying
     /// `applied` entries.
     pub fn take_ready(&mut self, homes: usize, applied: usize) -> impl Iterator<Item = Waiter> {
-        let is_ready = move |_: &usize, read: &mut PendingRead| {
+        let is_ready = move |_: &ClientIndex, read: &mut PendingRead| {
             // The leader itself completes the majority.
             read.confirmed_by.len() >= homes / 2 && read.index <= applied
         };

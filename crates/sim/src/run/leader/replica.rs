@@ -21,7 +21,7 @@ use super::messages::Paxos;
 use super::reads::{PendingReads, Question};
 use super::store::{Command, Outcome, Request, Store};
 use crate::scenario::LeaderReads;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 
 pub struct Replica {
     paxos: OmniPaxos<Command, Log>,
@@ -30,7 +30,7 @@ pub struct Replica {
     /// The number of entries applied to `store`.
     applied: usize,
     /// At most one per client.
-    waiters: BTreeMap<usize, Waiter>,
+    waiters: BTreeMap<ClientIndex, Waiter>,
     answers: Vec<(Waiter, Outcome)>,
     homes: usize,
     reads: PendingReads,

@@ -15,7 +15,7 @@ use super::messages::Message;
 use super::nodes::NodeInput;
 use super::store::{Outcome, Request};
 use crate::scenario::counter::Counter;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// The ballot number of each group's first leader.
 const FIRST_BALLOT: u32 = 1;

@@ -8,6 +8,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
 use omnipaxos::storage::{Entry, NoSnapshot};
 
+use crate::util::index::{ClientIndex, KeyIndex};
 use crate::workload::Put;
 
 #[derive(Clone, Debug)]
@@ -23,10 +24,10 @@ impl Entry for Command {
 
 #[derive(Debug)]
 pub struct Request {
-    pub client: usize,
+    pub client: ClientIndex,
     /// The same for all attempts, and higher for each later request of the client.
     pub id: RequestId,
-    pub key: usize,
+    pub key: KeyIndex,
     pub group: usize,
     /// `None` for a get.
     pub put: Option<Put>,
@@ -51,10 +52,10 @@ pub struct Outcome {
 
 #[derive(Debug, Default)]
 pub struct Store {
-    pub records: BTreeMap<usize, Rc<Record>>,
+    pub records: BTreeMap<KeyIndex, Rc<Record>>,
     /// The latest request of each client. A request can appear in the log several times, but only its first
     /// entry takes effect.
-    sessions: BTreeMap<usize, (RequestId, Outcome)>,
+    sessions: BTreeMap<ClientIndex, (RequestId, Outcome)>,
     /// All writes that have taken effect, for the checkers.
     pub effects: Vec<WriteId>,
     pub is_sealed: bool,
@@ -93,7 +94,7 @@ impl Store {
         self.sessions.insert(request.client, (request.id, outcome));
     }
 
-    pub fn read(&self, key: usize) -> Outcome {
+    pub fn read(&self, key: KeyIndex) -> Outcome {
         Outcome {
             record: self.records.get(&key).cloned(),
             has_written: false,

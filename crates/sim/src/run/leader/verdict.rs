@@ -15,7 +15,7 @@ use crate::report::{
 };
 use crate::scenario::counter::Counter;
 use crate::scenario::invariant::Invariant;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{KeyIndex, NodeIndex};
 use crate::util::words::and;
 use crate::workload::transcript::Transcript;
 
@@ -91,7 +91,7 @@ impl Run<'_> {
         report
     }
 
-    fn writes(&self) -> impl Iterator<Item = (usize, WriteId, Outcome)> {
+    fn writes(&self) -> impl Iterator<Item = (KeyIndex, WriteId, Outcome)> {
         self.clients.transcript().into_iter().flat_map(Transcript::writes)
     }
 
@@ -119,7 +119,7 @@ impl Run<'_> {
     fn read_replicas(&mut self) -> Vec<DivergedKey> {
         let mut diverged = Vec::new();
         for key in self.writes().map(|(key, ..)| key).collect::<BTreeSet<_>>() {
-            let group = self.groups.of_key(&self.clients.keys()[key]);
+            let group = self.groups.of_key(self.clients.key(key));
             let mut reads: Vec<_> = self
                 .stores(group)
                 .map(|(home, store)| (home, store.read(key)))
@@ -229,11 +229,7 @@ impl Run<'_> {
             let process = &self.nodes[node.position()];
             NodeLoad {
                 node: node.to_string(),
-                zone: self
-                    .network
-                    .sites
-                    .zone_of_node(node.position())
-                    .map(str::to_owned),
+                zone: self.network.sites.zone_of_node(node).map(str::to_owned),
                 is_member: true,
                 copies: process
                     .replicas

@@ -10,7 +10,7 @@ use cartwheel_core::{ClientOp, ClientRequest, Key, Status};
 
 use crate::report::{Feature, FeaturePairs};
 use crate::scenario::faults::{Fault, FaultKind};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::nodes::Nodes;
 
 /// The features seen so far. Each set of features is a mask of [bits](Feature::bit).

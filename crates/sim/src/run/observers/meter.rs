@@ -18,7 +18,7 @@ use crate::report::{Measurements, NodeLoad, Report, Traffic};
 use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
 use crate::trace::TraceDigest;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::workload::{Clients, FinishedRequest, OperationKind};
 use crate::world::network::message_role::{Role, classify};
 use crate::world::network::{Network, PendingRequests};
@@ -241,7 +241,7 @@ impl Meter {
         self.on_get(request.answer.as_ref()?);
 
         let returned = clients.plain_read(request)?;
-        let key = &clients.keys()[request.key];
+        let key = clients.key(request.key);
         let shown = oracle
             .reaped_tombstones()
             .shown_by(clients.truth(), key, returned);
@@ -390,7 +390,7 @@ impl Meter {
     ) -> Measurements {
         let load = |(process, node): (&Process, NodeIndex)| NodeLoad {
             node: node.to_string(),
-            zone: network.sites.zone_of_node(node.position()).map(str::to_owned),
+            zone: network.sites.zone_of_node(node).map(str::to_owned),
             is_member: !process.is_gone(),
             copies: if process.exists {
                 process.disk.keys().count() as u64

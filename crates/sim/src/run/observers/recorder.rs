@@ -33,7 +33,7 @@ use crate::trace::recording::{
     Detail, Downtime, FaultTrace, Lane, MessageOutcome, MessageTrace, Recording, Sample, Settings, Step,
     StepKind, StoredCounts,
 };
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::network::message_role::message_size;
 

@@ -19,7 +19,7 @@ use crate::scenario::file::ScenarioFile;
 use crate::trace::{
     Lane, MessageOutcome, Recording, request_name, siblings_in_words, value_in_words, version_in_words,
 };
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Clients;
 use crate::world::clock::since_epoch;

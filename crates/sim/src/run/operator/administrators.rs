@@ -13,7 +13,7 @@ use super::{Command, Console};
 use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
 use crate::streams::{Component, Stream};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::Event;
 use crate::world::nodes::Nodes;
 

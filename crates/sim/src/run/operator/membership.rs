@@ -13,7 +13,7 @@ use crate::run::faults::fault_log::Strike;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::FaultKind;
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;

@@ -9,7 +9,7 @@ use crate::report::Feature;
 use crate::run::faults::fault_log::Strike;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;

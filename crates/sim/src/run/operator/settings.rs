@@ -11,7 +11,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{QuorumSpec, TypeStep};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::event_queue::{Event, Origin};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;

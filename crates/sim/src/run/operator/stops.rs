@@ -6,7 +6,7 @@ use cartwheel_core::membership::{MemberCondition, StopCheck, base_name};
 use crate::report::Feature;
 use crate::run::Simulator;
 use crate::run::faults::fault_log::Strike;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::nodes::Nodes;
 
 impl Simulator<'_> {

@@ -13,6 +13,7 @@ use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Span, VisitAction, VisitSpec};
 use crate::streams::Streams;
+use crate::util::index::KeyIndex;
 use crate::workload::Keyspace;
 
 /// Tries all steps once.
@@ -143,7 +144,7 @@ fn violations<'a>(search: &'a Search<'_>) -> impl Iterator<Item = &'a Violation>
 pub(super) fn named_key(search: &Search<'_>) -> Option<u32> {
     let name = violations(search).next()?.key.as_ref()?;
     let keyspace = Keyspace::new(&search.best.workload, Streams::new(0));
-    (0..keyspace.keys().len() as u32).find(|key| keyspace.name(*key as usize) == name)
+    (0..keyspace.keys().len() as u32).find(|key| keyspace.name(KeyIndex::new(*key)) == name)
 }
 
 /// Cuts off the visits and faults as early as possible, by binary search for the time of the failure.

@@ -11,6 +11,7 @@ use cartwheel_core::datatype::{MergedValue, Op, SetOp};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
 
+use crate::util::index::ClientIndex;
 use crate::workload::changes::{Path, counter_value, elements};
 use crate::workload::log::text;
 
@@ -45,7 +46,7 @@ impl ChangeHistory {
     /// the change carries, and when a client last received it.
     pub fn begin(
         &mut self,
-        client: usize,
+        client: ClientIndex,
         request: RequestId,
         op: &Op,
         read: Option<&(Siblings, u64)>,
@@ -64,7 +65,7 @@ impl ChangeHistory {
         for change in parts {
             self.history.writes.push(Write {
                 id: new_id(),
-                client: client as u32 + 1,
+                client: client.number(),
                 change,
                 seen: Vec::new(),
                 attempts: Vec::new(),

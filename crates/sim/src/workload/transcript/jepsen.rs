@@ -8,6 +8,7 @@ use std::ops::Range;
 use cartwheel_check::{Change, Outcome, Reading, WriteId};
 
 use super::{Entry, Found, Moment, Operation, Transcript};
+use crate::util::index::ClientIndex;
 use crate::util::words::join;
 use crate::workload::PutCondition;
 use crate::workload::client::Edit;
@@ -64,12 +65,12 @@ impl Transcript {
             } else {
                 ""
             };
-            let first_lane = entry.client.unwrap_or(self.clients) * self.names_per_key;
+            let first_lane = entry.client.map_or(self.clients, ClientIndex::position) * self.names_per_key;
 
             for field in self.fields_of(entry) {
                 let process = &mut processes[first_lane + field];
                 let (f, value) = self.function_and_value(&event, field);
-                let key = string(&self.names[entry.key * self.names_per_key + field]);
+                let key = string(&self.names[entry.key.position() * self.names_per_key + field]);
                 writeln!(
                     out,
                     "{{:index {index}, :time {time}, :type :{kind}, :process {process}, :f :{f}, \

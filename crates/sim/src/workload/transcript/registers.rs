@@ -8,6 +8,7 @@ use cartwheel_check::{CheckResult, Outcome, Violation, ViolationKind};
 use super::{Entry, Operation, Transcript};
 use crate::report::{Report, Violations};
 use crate::scenario::file::ScenarioFile;
+use crate::util::index::KeyIndex;
 use crate::util::words::{and, seconds};
 use crate::workload::PutCondition;
 use crate::workload::client::Edit;
@@ -15,7 +16,7 @@ use crate::workload::client::Edit;
 impl Transcript {
     /// Returns the verdict, in which each key is one case, and the details of its example violations.
     pub fn judge_linearizability(&self, scenario: &ScenarioFile) -> (CheckResult, Vec<Violation>) {
-        let mut keys = BTreeMap::<usize, Vec<&Entry>>::new();
+        let mut keys = BTreeMap::<KeyIndex, Vec<&Entry>>::new();
         for entry in self.entries.iter().filter(|entry| entry.access().is_some()) {
             keys.entry(entry.key).or_default().push(entry);
         }
@@ -31,7 +32,7 @@ impl Transcript {
                 continue;
             };
 
-            let name = &self.names[*key];
+            let name = &self.names[key.position()];
             let sentence = format!("The history of {name} is not linearizable: {}", violation.detail);
             violations.add(format!("{sentence}."));
             if facts.len() < Violations::EXAMPLES_MAX {
@@ -183,8 +184,9 @@ impl Entry {
     }
 
     fn who(&self) -> String {
-        self.client
-            .map_or("the final read".into(), |client| format!("client {}", client + 1))
+        self.client.map_or("the final read".into(), |client| {
+            format!("client {}", client.number())
+        })
     }
 
     fn describe(&self) -> String {
@@ -209,7 +211,7 @@ impl Entry {
             && let Some((ended, _)) = self.end
         {
             violation = violation
-                .client(client as u32 + 1)
+                .client(client.number())
                 .request(self.request.0)
                 .at_ns(ended.ns);
         }

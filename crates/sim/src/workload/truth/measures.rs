@@ -6,6 +6,7 @@ use cartwheel_check::WriteId;
 use cartwheel_core::version::Siblings;
 
 use super::Truth;
+use crate::util::index::{ClientIndex, KeyIndex};
 use crate::workload::WriteSet;
 
 /// A write that a get does not reflect, from the point of view of the get's client.
@@ -36,8 +37,8 @@ impl Truth {
     /// Returns the writes of `key` that are not in `shown`, although they were acknowledged or read.
     pub(crate) fn unseen_writes(
         &self,
-        key: usize,
-        client: usize,
+        key: KeyIndex,
+        client: ClientIndex,
         shown: &WriteSet,
     ) -> impl Iterator<Item = UnseenWrite> {
         let ids = self.writes_by_key.get(&key).into_iter();
@@ -49,18 +50,18 @@ impl Truth {
                 began_ns: write.began_ns,
                 acknowledged_ns: write.acknowledged_ns,
                 is_own: write.client == client,
-                is_read: write.readers.binary_search(&(client as u32)).is_ok(),
+                is_read: write.readers.binary_search(&client).is_ok(),
             })
         })
     }
 
-    pub(crate) fn note_reader(&mut self, client: usize, state: &Siblings) {
+    pub(crate) fn note_reader(&mut self, client: ClientIndex, state: &Siblings) {
         for version in state.versions() {
             let Some(write) = self.of_version(version).and_then(|id| self.writes.get_mut(&id)) else {
                 continue;
             };
-            if let Err(index) = write.readers.binary_search(&(client as u32)) {
-                write.readers.insert(index, client as u32);
+            if let Err(index) = write.readers.binary_search(&client) {
+                write.readers.insert(index, client);
                 let of_key = self.writes_by_key.entry(write.key).or_default();
                 of_key.public.insert(write.place);
             }
@@ -72,7 +73,7 @@ impl Truth {
     /// A reaped delete leaves no version behind. It therefore counts as reflected, along with everything that
     /// its client had seen, if `state` contains none of those writes. For example, if D deleted A, an empty
     /// state reflects both, whereas a state with A does not reflect D.
-    pub(crate) fn shown_with_deletes(&self, key: usize, state: &Siblings) -> WriteSet {
+    pub(crate) fn shown_with_deletes(&self, key: KeyIndex, state: &Siblings) -> WriteSet {
         let mut shown = self.known_in(state);
         let Some(of_key) = self.writes_by_key.get(&key) else {
             return shown;
@@ -94,7 +95,7 @@ impl Truth {
         shown
     }
 
-    pub(crate) fn latest_delete_in(&self, key: usize, writes: &WriteSet) -> Option<WriteId> {
+    pub(crate) fn latest_delete_in(&self, key: KeyIndex, writes: &WriteSet) -> Option<WriteId> {
         let mut ids = self.writes_by_key.get(&key)?.ids.iter().rev().copied();
         ids.find(|id| self.is_delete(*id) && self.is_among(*id, writes))
     }
@@ -118,12 +119,12 @@ impl Truth {
     }
 
     /// Returns the place of the oldest write of `key` that the run remembers.
-    pub(crate) fn first_place(&self, key: usize) -> usize {
+    pub(crate) fn first_place(&self, key: KeyIndex) -> usize {
         self.writes_by_key.get(&key).map_or(0, |of_key| of_key.first)
     }
 
     /// Returns each key that has several remembered writes, with the place of its latest one.
-    pub(crate) fn last_places(&self) -> impl Iterator<Item = (usize, usize)> {
+    pub(crate) fn last_places(&self) -> impl Iterator<Item = (KeyIndex, usize)> {
         let with_several = self
             .writes_by_key
             .iter()

@@ -11,8 +11,8 @@
 use cartwheel_core::Key;
 
 use crate::streams::{Component, Draws, Streams, mix};
+use crate::util::index::NodeIndex;
 use crate::util::lookup::Lookup;
-use crate::util::node_index::NodeIndex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventPlace {

@@ -4,7 +4,7 @@ use super::LinkFault;
 use super::links::Ends;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 pub const NO_LINK: &str = "it affects no link between two nodes of the cluster";
 

@@ -13,7 +13,7 @@ use cartwheel_link::{BACKOFF_MAX, HANDSHAKE_TIMEOUT, Limits, MessageId, Receiver
 
 use crate::report::Traffic;
 use crate::scenario::file::ScenarioFile;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::network::{RETRANSMISSION_NS, Segment};
 
 /// The size of a cluster up to which idle links keep their buffers.

@@ -9,7 +9,7 @@ use cartwheel_check::{Outage, Part};
 use cartwheel_check::Peaks;
 
 use super::LinkFault;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LinkOutage {

@@ -3,8 +3,8 @@
 
 use cartwheel_core::id::OpId;
 
+use crate::util::index::NodeIndex;
 use crate::util::lookup::Lookup;
-use crate::util::node_index::NodeIndex;
 
 /// The requests awaiting a reply. Those that never get one are eventually forgotten.
 ///

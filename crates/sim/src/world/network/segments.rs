@@ -49,7 +49,7 @@ impl Network {
     /// Decides the fate of a write of `bytes` bytes to a connection.
     pub fn send_segment(&mut self, now_ns: u64, ends: Ends, bytes: u64) -> Segment {
         let mut draws = self.draws_of_link(now_ns, ends);
-        let distance = self.sites.between_nodes(ends.0.position(), ends.1.position());
+        let distance = self.sites.between_nodes(ends.0, ends.1);
         let latency_ns = self.spec.latency.sample_with(distance, &mut draws);
         let is_lost = draws.happens(self.spec.loss.chance());
         let is_late = draws.happens(self.spec.reordering.chance());
@@ -139,7 +139,7 @@ impl Network {
 
     /// Returns the longest time that a message may take without being late.
     fn on_time_ns(&self, ends: Ends) -> u64 {
-        let distance = self.sites.between_nodes(ends.0.position(), ends.1.position());
+        let distance = self.sites.between_nodes(ends.0, ends.1);
         self.spec.latency.usual_ns() + distance.map_or(0, Latency::usual_ns) + self.outages.late_ns
     }
 
@@ -208,7 +208,7 @@ mod tests {
     use super::*;
     use crate::scenario::file::ScenarioFile;
     use crate::streams::Streams;
-    use crate::util::node_index::NodeIndex;
+    use crate::util::index::NodeIndex;
 
     const SECOND: u64 = 1_000_000_000;
 

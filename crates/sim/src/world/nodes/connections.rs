@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use cartwheel_core::message::Message;
 use cartwheel_wire::{DecodeError, DeltaReader, DeltaWriter};
 
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// Room for only a few values of a workload, so that eviction of bases is exercised too.
 const BASES_BYTES_MAX: u64 = 256 << 10;

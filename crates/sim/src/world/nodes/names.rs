@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use cartwheel_core::membership::{Callee, base_name, member_name, next_name};
 use cartwheel_core::message::Message;
 
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 
 /// The names of the nodes that have reused another node's name.
 #[derive(Debug, Default)]

@@ -12,7 +12,7 @@ use super::connections::Connections;
 use crate::scenario::ClockSpec;
 use crate::scenario::file::ScenarioFile;
 use crate::streams::{Component, Stream, Streams};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::clock::{Clock, PeerClocks};
 use crate::world::disk::device::Device;
 use crate::world::disk::errors::DiskErrors;

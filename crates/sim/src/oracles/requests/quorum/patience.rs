@@ -11,7 +11,7 @@ use cartwheel_core::id::NodeId;
 
 use super::gets::PendingGet;
 use crate::oracles::evidence::facts::Facts;
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// Describes the problem if `node` responds to `get` now, although it has to wait for a home.

@@ -10,6 +10,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
 
 use super::{DataTypeOracle, had_read};
+use crate::util::index::KeyIndex;
 use crate::workload::changes::{Change, Effect, Path, effect, has_seen, register_values};
 use crate::workload::{Obsolete, Truth};
 
@@ -73,8 +74,8 @@ impl DataTypeOracle {
     /// remaining add.
     pub fn obsolete(&self, truth: &Truth, settled: &BTreeSet<RequestId>) -> Obsolete {
         let mut obsolete = Obsolete::default();
-        let mut sums: BTreeMap<(usize, Path), (RequestId, i64)> = BTreeMap::new();
-        let mut sets: BTreeMap<(usize, Path), SetUpdates<'_>> = BTreeMap::new();
+        let mut sums: BTreeMap<(KeyIndex, Path), (RequestId, i64)> = BTreeMap::new();
+        let mut sets: BTreeMap<(KeyIndex, Path), SetUpdates<'_>> = BTreeMap::new();
 
         for (change, _) in truth.changes() {
             let is_settled = change.is_acked
@@ -154,7 +155,7 @@ impl DataTypeOracle {
     /// Records which retries may count again, since that depends on updates that the run is about to forget.
     pub fn note_recounts(&mut self, truth: &Truth) {
         let changes = || truth.changes().iter().map(|(change, _)| change);
-        let keys: BTreeSet<usize> = changes()
+        let keys: BTreeSet<KeyIndex> = changes()
             .filter(|change| self.is_repeated_increment(change))
             .map(|change| change.key)
             .collect();

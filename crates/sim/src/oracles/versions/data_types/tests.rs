@@ -45,7 +45,7 @@ impl Set {
         };
 
         let change = Change {
-            key: 0,
+            key: KeyIndex::FIRST,
             request,
             op: mutation.op.clone(),
             context: None,

@@ -1,6 +1,6 @@
 //! Bounds the error in a node's time, given the true errors of the clocks it could read.
 
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::clock::{Clock, Measurement};
 use crate::world::nodes::process::Process;
 

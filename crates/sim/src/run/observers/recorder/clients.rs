@@ -7,7 +7,7 @@ use super::Recorder;
 use crate::trace::describe;
 use crate::trace::fields::Fields;
 use crate::trace::recording::{Arrival, Detail, Lane, MessageKind, MessageOutcome, RequestTrace, StepKind};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::{ClientIndex, NodeIndex};
 use crate::world::clock::{Clock, EPOCH_US};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -70,11 +70,11 @@ impl Recorder {
     pub fn record_request(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        client: usize,
+        client: ClientIndex,
         node: NodeIndex,
         request: &ClientRequest,
     ) {
-        let client = client as u32;
+        let client = client.index();
         let at = snapshot.at_ns;
 
         // A retry has the ID of its first attempt, and is added to the same trace.

@@ -12,7 +12,7 @@ use crate::trace::close_ups::{
 };
 use crate::trace::describe;
 use crate::trace::recording::{Recording, RequestTrace};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 const NODES_MAX: u32 = 7;

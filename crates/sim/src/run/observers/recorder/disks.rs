@@ -7,7 +7,7 @@ use cartwheel_core::version::Siblings;
 
 use super::Recorder;
 use crate::trace::record_change::{DiskChange, Occasion, State};
-use crate::util::node_index::NodeIndex;
+use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// The last recorded state of each copy.
