@@ -109,6 +109,6 @@ pub use machines::{anti_entropy, replica};
 pub use model::bucket::quorum::{InvalidRequest, Quorum};
 pub use model::key::Key;
 pub use model::limits::{KeptIds, Limits, ReapLimits};
-pub use model::record::{Change, OldContent, Provenance, Record, Stamp, Update, Writer};
+pub use model::record::{Change, Provenance, Record, Stamp, Update, Writer};
 pub use model::{bucket, canonical, datatype, encodings, flaw, id, listing, membership, ring, time, version};
 pub use node::{Node, Status};

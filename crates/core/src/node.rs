@@ -13,7 +13,7 @@ mod conditions;
 mod copy_round;
 mod follow_up;
 mod forwards;
-mod held_reads;
+mod held_messages;
 mod invariants;
 mod listings;
 mod peers;
@@ -29,7 +29,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::admission::ClientCall;
-use self::held_reads::HeldReads;
+use self::held_messages::HeldMessages;
 pub use self::status::Status;
 use crate::env::cx::{Cx, Env};
 use crate::env::deadlines::Timer;
@@ -100,7 +100,7 @@ struct Machines {
     waiting_clients: Vec<ClientCall>,
     /// When the first of those requests stops waiting.
     waiting_timer_at: Option<Instant>,
-    held_reads: HeldReads,
+    held_messages: HeldMessages,
     /// The timers of background work that expired before this node was serving.
     postponed: Vec<Timer>,
     /// The version of the ring that the state machines have reacted to.
@@ -148,7 +148,7 @@ impl Node {
             failure_detector: FailureDetector::new(&env.config, env.boot.number, seed),
             waiting_clients: Vec::new(),
             waiting_timer_at: None,
-            held_reads: HeldReads::default(),
+            held_messages: HeldMessages::default(),
             postponed: Vec::new(),
             ring: env.cluster.ring.version(),
         };
@@ -183,6 +183,9 @@ impl Node {
         };
         let machines = &mut self.machines;
         Machines::watch_clocks(cx);
+        if !matches!(input, Input::Clock(_)) && cx.startup.detect_gap(now.wall) {
+            machines.gossip.recheck(cx);
+        }
 
         match input {
             Input::Client(request) => machines.on_client(cx, request),

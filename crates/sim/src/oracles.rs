@@ -210,7 +210,7 @@ impl Oracle {
             commits: snapshot.disk(node.id()).log.written(),
         };
         self.old_copies.on_start(node.id(), mark);
-        self.stale_disks.on_start(snapshot, node.id(), start.boot);
+        self.stale_disks.on_start(node.id());
         self.dots.on_start(node, start);
         self.once_per_request.on_start(node);
         self.ring_converge.on_start(start.store);

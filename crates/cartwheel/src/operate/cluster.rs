@@ -133,6 +133,11 @@ enum Command {
     ///
     /// Changes no keys: what these partitions hold now counts as complete. A later loss is reported again.
     AcceptLoss,
+    /// Let a node that waits with old data go on, although deleted keys may return.
+    ///
+    /// A node whose data may be older than the tombstone retention waits for the members that could tell. So does one
+    /// whose old copy is the last of some keys. Use this if those members or newer data will not come back.
+    ForceStart,
     /// Show data transfers between nodes: size, rate, time left, and what they are waiting for.
     Transfers {
         /// Keep watching until all transfers have finished.
@@ -227,6 +232,10 @@ async fn run_command(Args { command, json, .. }: Args, client: &Client) -> Resul
         Command::Transfers { watch: true } => transfers::watch(client, json).await,
 
         Command::AcceptLoss => accept_loss(client, json).await,
+        Command::ForceStart => {
+            let forced = client.post("/cartwheel/cluster/force-start", &()).await?;
+            print_result(json, &forced, show::forced_start)
+        }
         Command::Reload => print_result(json, &client.post("/cartwheel/reload", &()).await?, show::reload),
         Command::Scrub => upkeep::scrub(client, json).await,
         Command::Compact { all: false } => upkeep::compact(client, json).await,

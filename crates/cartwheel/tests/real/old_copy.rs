@@ -75,7 +75,7 @@ fn a_stale_disk_is_quarantined_and_deleted_keys_do_not_return() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn writes_that_only_a_stale_copy_holds_reach_the_other_nodes_before_it_is_quarantined() {
+fn an_old_copy_waits_until_it_is_forced_and_then_keeps_the_writes_that_it_accepts() {
     let mut cluster = Cluster::of_three_with(BRIEF_RETENTION);
     assert!(cluster.nodes[2].terminate().success());
     cluster.nodes[2].copy_data();
@@ -96,7 +96,24 @@ fn writes_that_only_a_stale_copy_holds_reach_the_other_nodes_before_it_is_quaran
 
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes[2].restore_copy();
-    cluster.nodes[2].start();
+    cluster.nodes[2].spawn();
+
+    let node = &mut cluster.nodes[2];
+    node.wait_until_logged("cluster force-start");
+    assert_eq!(get(node.http, DELETED).expect("answered").status, 503);
+    let status = node.cluster_command(&["status"]);
+    let status = String::from_utf8_lossy(&status.stdout);
+    for page in [&node.get("/ready").expect("answered").body, &*status] {
+        assert!(
+            page.contains("it waits for n") && page.contains("force-start"),
+            "{page}"
+        );
+    }
+    let forced = node.cluster_command_output(&["force-start"]);
+    assert!(forced.contains("n3 goes on without n"), "{forced}");
+    node.wait_until_ready();
+    assert!(!node.cluster_command(&["force-start"]).status.success());
+
     assert_eq!(put_status(&cluster, &format!("{KEPT}?w=1")), 204);
     cluster.nodes[2].kill();
     cluster.nodes.iter_mut().for_each(Node::spawn);

@@ -42,7 +42,7 @@ use crate::model::flaw::Flaw;
 use crate::model::id::{CallId, NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::membership::{Cluster, ClusterDigest, MemberStatus};
-use crate::model::record::Update;
+use crate::model::record::{Update, Writer};
 use crate::model::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
 use crate::model::time::{Instant, Now, WallTime};
 use crate::model::version::{Actor, Expiry, Policy, Siblings};
@@ -271,7 +271,7 @@ impl Cx<'_> {
     /// That is this boot, even after a clean shutdown: the disk may be a copy whose original has continued
     /// those actors, and if all nodes were rolled back, nobody can tell.
     pub fn continuous_since(&self) -> u64 {
-        let outlives = self.has(Flaw::ActorsOutliveStop) && self.startup.is_confirmed(self.env);
+        let outlives = self.has(Flaw::ActorsOutliveStop) && self.startup.has_majority(self.env);
         if outlives {
             self.env.boot.continuous_since
         } else {
@@ -463,7 +463,6 @@ impl Cx<'_> {
             siblings,
             hint_home,
             fence: self.env.cluster.fence,
-            put_at: None,
             is_conditional: false,
         };
         self.send(to, Message::Replica(write));
@@ -547,6 +546,20 @@ impl Cx<'_> {
         self.env.pending_storage.last_ticket()
     }
 
+    /// Returns what an update tells a record about this node.
+    pub fn writer(&self) -> Writer {
+        let is_fence_current = self.startup.is_confirmed();
+        Writer {
+            boot: self.env.boot.number,
+            fence: if is_fence_current {
+                self.env.cluster.fence
+            } else {
+                u64::MAX
+            },
+            has_imported: false,
+        }
+    }
+
     /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if
     /// there is one.
     pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: UpdateWaiter) {
@@ -554,7 +567,7 @@ impl Cx<'_> {
             siblings: self.received(siblings),
             hint_home,
             policy: self.policy(&key),
-            writer: Some(self.startup.writer(self.env, &key)),
+            writer: Some(self.writer()),
         };
         self.apply(key, update, waiter);
     }

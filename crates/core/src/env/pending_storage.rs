@@ -151,7 +151,7 @@ impl PendingStorage {
         let mut adding = self.waiting.values().filter(|(waiter, _)| {
             !matches!(
                 waiter,
-                Waiter::Update(UpdateWaiter::ReapStamp { .. } | UpdateWaiter::Expiry)
+                Waiter::Update(UpdateWaiter::ReapStamp(_) | UpdateWaiter::Expiry)
             )
         });
         adding.any(|(_, update)| update.as_ref().is_some_and(|update| update.key == *key))

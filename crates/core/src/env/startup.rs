@@ -4,18 +4,19 @@
 //! that it acknowledged, so it must not count towards quorums. It may also have values whose tombstones the
 //! cluster has since reaped, which it must not bring back.
 //!
-//! So a node starts in [`Stage::Checking`], and asks its peers what they remember of it. If [`detection`]
-//! finds that the disk is behind, then or later, the node moves to [`Stage::Stale`]. In both stages, the
-//! peers' answers are condensed into [`Evidence`](verdict::Evidence), from which a pure function derives the
-//! [`Verdict`]. Its table lists all cases.
+//! So a node starts in [`Stage::Checking`], and asks its peers what they remember of it. With a recent disk it waits
+//! for them only briefly, and with an older one until they have [confirmed](confirmation) it. If [`detection`] finds
+//! that the disk is behind, then or later, the node moves to [`Stage::Stale`]. In both stages, the peers' answers are
+//! condensed into [`Evidence`](verdict::Evidence), from which a pure function derives the [`Verdict`]. Its table
+//! lists all cases.
 //!
 //! ```text
-//!              Serve
-//!  Checking ---------> Serving
-//!    |   ^                |
+//!              Serve               the clock leaps
+//!  Checking ---------> Serving <-------------------> Rechecking
+//!    |   ^                |                              |
 //!    |   | Keep...        | the disk turns out to be stale
-//!    v   |                |
-//!    Stale <--------------+
+//!    v   |                |                              |
+//!    Stale <--------------+------------------------------+
 //!      |
 //!      | Quarantine, after a rescue
 //!      v
@@ -23,36 +24,31 @@
 //! ```
 //!
 //! [`Startup`] owns all of this state, and has no side effects. Gossip passes it the peers' answers, and
-//! carries out its verdicts in `machines/gossip/startup_actions.rs`. Before a disk is quarantined,
-//! [`Rescue`] copies the [writes that only this node has](unreplicated) to other nodes.
+//! carries out its verdicts in `machines/gossip/startup_actions.rs`.
 
 mod boot_log;
+mod confirmation;
 mod detection;
-mod doubt;
 mod founding;
-mod late_writes;
 pub(crate) mod replacement;
 pub(crate) mod rescue_order;
 mod survey;
-mod unreplicated;
 mod verdict;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use self::boot_log::Fork;
-pub(crate) use self::founding::is_empty_founder;
+use self::confirmation::Confirmation;
 pub(crate) use self::survey::{PEERS_ASKED_MAX, PeerData};
 use self::survey::{StaleDisk, Survey};
-use self::unreplicated::UnreplicatedWrites;
 pub(crate) use self::verdict::Verdict;
 use crate::env::cx::Env;
 use crate::io::config::{Boot, Config};
 use crate::io::message::ReplicaError;
 use crate::model::flaw::Flaw;
-use crate::model::id::{NodeId, OpId};
-use crate::model::membership::boots::{LateWrites, RescueNotes};
+use crate::model::id::NodeId;
+use crate::model::membership::boots::DiskNote;
 use crate::model::membership::{Cluster, LastBoot, NotReadyReason, StoreMark};
 use crate::model::time::{Instant, Now};
 
@@ -62,6 +58,8 @@ pub(crate) enum Stage {
     Checking,
     /// Serving, as far as the node's status as a member allows.
     Serving,
+    /// The wall clock has leapt, as on a machine that was resumed from a snapshot. Waiting for the members again.
+    Rechecking,
     /// The disk is behind, or another process has taken over. Waiting to learn what to do with the data.
     Stale,
     /// The driver has been asked to quarantine the disk. The node ignores all inputs.
@@ -98,15 +96,19 @@ pub(crate) struct Startup {
     kept_fork: Option<Fork>,
     /// The peers whose cluster states have shown that a stale disk is safe to keep.
     kept_after_hearing: BTreeSet<NodeId>,
-    unreplicated: UnreplicatedWrites,
-    /// The replica writes that are durable, and wait for a save of the [`doubt`].
-    held_acks: Vec<(NodeId, OpId)>,
+    confirmation: Confirmation,
+    has_served: bool,
+    /// Whether this boot has acknowledged a write that no other node had yet.
+    has_lone_writes: bool,
+    has_saved_state: bool,
+    /// Whether the node began to serve on a new disk, and had lost another.
+    replaces_disk: bool,
 
     /// This boot, as the other members know it.
     boot: LastBoot,
-    /// The members that have confirmed that they know this boot.
-    confirmed_by: BTreeSet<NodeId>,
-    /// Whether a majority has confirmed it, so that this disk counts as the latest.
+    /// The members that have shown that they know this boot.
+    known_by: BTreeSet<NodeId>,
+    /// Whether a majority knows it, so that this disk counts as the latest.
     is_known_to_majority: bool,
     /// How much the store contained at the start, and does now. `None` until the driver has reported it.
     mark_at_start: Option<StoreMark>,
@@ -130,9 +132,12 @@ impl Startup {
         if boot.cluster.as_ref().is_some_and(|saved| saved.is_only_assumed()) {
             boot.cluster = None;
         }
-        let notes = match &mut boot.cluster {
-            Some(saved) => Cluster::take_rescue_notes(saved, boot.store),
-            None => RescueNotes::default(),
+        let note = match &mut boot.cluster {
+            Some(saved) => Cluster::take_disk_note(saved, config.node, boot.number),
+            None => DiskNote {
+                confirmed_boot: boot.number.saturating_sub(1),
+                ..DiskNote::default()
+            },
         };
 
         let number = if config.flaw == Some(Flaw::IncarnationFromClock) {
@@ -149,10 +154,13 @@ impl Startup {
             rejected_by: None,
             kept_fork: None,
             kept_after_hearing: BTreeSet::new(),
-            unreplicated: UnreplicatedWrites::new(notes),
-            held_acks: Vec::new(),
+            confirmation: Confirmation::new(config, boot, note, now),
+            has_served: false,
+            has_lone_writes: false,
+            has_saved_state: boot.cluster.is_some(),
+            replaces_disk: false,
             boot: LastBoot::new(number, boot.nonce()),
-            confirmed_by: BTreeSet::new(),
+            known_by: BTreeSet::new(),
             is_known_to_majority: false,
             mark_at_start: None,
             own_mark: None,
@@ -199,16 +207,39 @@ impl Startup {
     }
 
     pub fn not_ready_reason(&self, env: &Env, now: Instant) -> Option<NotReadyReason> {
-        match self.stage {
-            Stage::Serving => None,
-            Stage::Stale | Stage::Stopped => Some(NotReadyReason::OldCopy {
-                awaited: self.members_awaited(env, now),
-            }),
-            Stage::Checking => Some(match self.rejecting_peer(env, now) {
-                Some(peer) => NotReadyReason::Occupied { peer },
-                None => NotReadyReason::Starting,
-            }),
+        if self.is_serving() {
+            return None;
         }
+        let is_stale = matches!(self.stage, Stage::Stale | Stage::Stopped);
+        if !is_stale && let Some(peer) = self.rejecting_peer(env, now) {
+            return Some(NotReadyReason::Occupied { peer });
+        }
+
+        if self.is_waiting(env) && self.is_time_up(env, now) && self.unanswered(env).next().is_some() {
+            let awaited = self.unanswered(env).collect();
+            Some(NotReadyReason::Unconfirmed { awaited })
+        } else if !is_stale {
+            Some(NotReadyReason::Starting)
+        } else if self.evidence_on_stale_disk(env, now).needs_operator() {
+            Some(NotReadyReason::LastCopy)
+        } else if let Some(peer) = self.waiting_member(env, now) {
+            Some(NotReadyReason::AfterPeer { peer })
+        } else {
+            let awaited = self.members_awaited(env, now);
+            Some(NotReadyReason::OldCopy { awaited })
+        }
+    }
+
+    /// Returns whether clients' requests are queued, because this node expects to serve in a moment.
+    pub fn is_about_to_serve(&self, env: &Env, now: Instant) -> bool {
+        let is_overdue = self.is_waiting(env) && self.is_time_up(env, now);
+        matches!(self.stage, Stage::Checking | Stage::Rechecking) && !is_overdue
+    }
+
+    /// Returns whether peers' requests are queued too. They do not learn of a short check, so that a wrong clock
+    /// fails none of them.
+    pub fn holds_requests(&self, env: &Env, now: Instant) -> bool {
+        self.stage == Stage::Rechecking && !self.is_time_up(env, now)
     }
 
     /// Returns the reply to reads while this node cannot answer them. One that is only checking will soon
@@ -216,23 +247,47 @@ impl Startup {
     pub fn reason_against_reads(&self) -> ReplicaError {
         match self.stage {
             Stage::Stale | Stage::Stopped => ReplicaError::Recovering,
-            Stage::Checking | Stage::Serving => ReplicaError::Overloaded,
+            Stage::Checking | Stage::Serving | Stage::Rechecking => ReplicaError::Overloaded,
         }
     }
 
     /// Carries out [`Verdict::Serve`].
-    pub fn start_serving(&mut self) {
+    pub fn start_serving(&mut self, env: &Env, now: Instant) {
+        if self.is_checking_new_disk(env) {
+            self.replaces_disk = env.cluster.is_lost(env.config.node);
+            if !self.replaces_disk && self.may_bootstrap(env, now) {
+                self.confirmation.assume_confirmed();
+            }
+        }
         self.stage = Stage::Serving;
+        self.has_served = true;
+    }
+
+    pub fn has_served(&self) -> bool {
+        self.has_served
+    }
+
+    /// Carries out an operator's order to go on, whatever may return. It has no effect unless the node says that it
+    /// waits, and none on a later verdict.
+    pub fn force(&mut self, env: &Env, now: Instant) {
+        if self
+            .not_ready_reason(env, now)
+            .is_some_and(|reason| reason.can_be_forced())
+        {
+            self.confirmation.assume_safe();
+            self.stale.is_forced = self.stage == Stage::Stale;
+        }
     }
 
     /// Enters [`Stage::Stale`]. `seen_boot` is the boot that peers know instead of this one, or else this
     /// one.
     pub fn declare_stale(&mut self, now: Instant, seen_boot: u64) {
+        self.stale.was_serving = self.is_serving();
         self.stage = Stage::Stale;
         self.stale.seen_boot = seen_boot;
         self.is_known_to_majority = false;
         self.kept_after_hearing.clear();
-        self.unreplicated.on_stale_disk();
+        self.confirmation.on_stale_disk();
         // Peers that have already answered may have become stale too.
         self.survey = Survey::new(now);
     }
@@ -249,21 +304,9 @@ impl Startup {
             self.data = LocalData::KeptDespiteRisk;
         }
 
-        // Without a complete home, this disk may have the last copy of any record.
-        let is_safe = verdict == Verdict::Keep;
-        self.expect_late_writes(LateWrites {
-            fence_min: if is_safe {
-                late_writes::fence_at_start(env)
-            } else {
-                0
-            },
-            covered_by: latest.fence.saturating_add(1),
-        });
-
         self.stage = Stage::Checking;
         self.survey = Survey::new(now);
         self.stale = StaleDisk::default();
-        self.unreplicated.on_disk_kept();
         latest
     }
 
@@ -285,8 +328,18 @@ impl Startup {
 
     pub fn on_store_damaged(&mut self) {
         self.is_store_damaged = true;
-        // The dots of these boots contain the store's former ID.
-        self.unreplicated.boots = None;
+    }
+
+    pub fn note_lone_write(&mut self) {
+        self.has_lone_writes = true;
+    }
+
+    pub fn has_saved_state(&self) -> bool {
+        self.has_saved_state
+    }
+
+    pub fn on_state_saved(&mut self) {
+        self.has_saved_state = true;
     }
 
     /// Records that the damaged store may contain deleted values.

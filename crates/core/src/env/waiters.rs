@@ -122,15 +122,13 @@ pub(crate) enum UpdateWaiter {
     HintRedirect { home: NodeId },
     /// The deletion of a delivered hint whose record has changed.
     HintRelease { home: NodeId },
-    /// A rescue deletes the reaped content of a data type, before it sends that.
-    RescueDelete(OpId),
     /// A rescue checks whether it must send a whole record.
     RescueCheck(OpId),
     /// Reaping deletes a tombstone.
     ReapDrop,
-    /// The reaper gives a tombstone its retention timestamp, and may reap it only while the ring is still
-    /// `ring`.
-    ReapStamp { ring: RingVersion },
+    /// The reaper gives a tombstone its retention timestamp, and may reap it only while the premises of its last
+    /// round hold.
+    ReapStamp(ReapPremises),
     /// A damaged record is replaced with the state of the other homes.
     Rebuild,
     /// Nothing is waiting, as with a read repair of this node's own copy.
@@ -156,4 +154,14 @@ pub(crate) struct LocalScan {
     pub op: OpId,
     pub n: u8,
     pub partitions: Arc<[Partition]>,
+}
+
+/// What must stay the same for the replies in a round of reaping to count. Otherwise keys have different homes, or a
+/// member may have reverted to a stale disk since it replied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ReapPremises {
+    pub ring: RingVersion,
+    pub stamps_valid_from: u64,
+    /// The number of times that members have asked about their disks. Each is told what has been reaped so far.
+    pub questions: u64,
 }

@@ -92,6 +92,8 @@ pub enum AdminOp {
         /// The change to stage.
         change: Change,
     },
+    /// Lets a node that waits go on, although deleted keys may return. It does nothing on any other node.
+    ForceStart,
     /// Discards all staged changes.
     Clear,
     /// Reports what a commit would do.

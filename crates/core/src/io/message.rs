@@ -16,7 +16,6 @@ use crate::model::key::Key;
 use crate::model::membership::{BootConflict, Cluster, ClusterDigest, StoreMark};
 use crate::model::merkle_tree::{Leaf, TreeHash, TreeNode};
 use crate::model::ring::Partition;
-use crate::model::time::WallTime;
 use crate::model::version::{Digest, Siblings};
 
 /// A message between a coordinator and a replica. The replica echoes the coordinator's `op` in its reply.
@@ -42,8 +41,6 @@ pub enum ReplicaMessage {
         siblings: Siblings,
         hint_home: Option<NodeId>,
         fence: u64,
-        /// The timestamp of the version that a put acknowledges on the strength of this copy.
-        put_at: Option<WallTime>,
         /// Whether the receiver replies [`Differs`](ReplicaError::Differs) if it had anything that `siblings`
         /// lacks, or cannot know. It stores them either way.
         is_conditional: bool,
@@ -130,13 +127,18 @@ pub enum AntiEntropyMessage {
 pub enum MembershipMessage {
     /// The digest of the sender's cluster state. A receiver with a different digest replies with its state.
     /// `ready` is whether the sender is serving.
-    Digest { digest: ClusterDigest, ready: bool },
+    Digest {
+        digest: ClusterDigest,
+        ready: bool,
+        check: Option<DiskCheck>,
+    },
     /// The sender's cluster state, which a receiver in the same cluster merges into its own. `ready` is as in
     /// `Digest`.
     State {
         cluster: Arc<Cluster>,
         ready: bool,
         receipt: Receipt,
+        check: Option<DiskCheck>,
     },
     /// A `Digest` with three additional fields. `whole` is whether the sender is also caught up, holding all
     /// the data that it should. `mine` is the mark of its store, and `yours` is the highest mark that it
@@ -147,11 +149,25 @@ pub enum MembershipMessage {
         whole: bool,
         mine: StoreMark,
         yours: Option<StoreMark>,
+        check: Option<DiskCheck>,
     },
     /// A peer has rejected this node's connection, because it has admitted another run of this node
     /// ([`PeerAdmission`](crate::model::membership::PeerAdmission)). The node's own driver creates this
     /// message on the peer's behalf.
     Occupied(BootConflict),
+}
+
+/// The part of a gossip message by which members [confirm](crate::env::startup) each other's disks. Nodes of 0.2.0
+/// send none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct DiskCheck {
+    /// A random number, until the sender's disk is confirmed.
+    pub question: Option<u64>,
+    /// The receiver's last question, which proves that this message is more recent.
+    pub answer: Option<u64>,
+    /// Whether the sender has yet to learn if its disk is too old.
+    pub is_waiting: bool,
+    pub is_confirmed: bool,
 }
 
 /// The part of a [`State`](MembershipMessage::State) in a [change of settings](crate::machines::settings).

@@ -20,17 +20,17 @@ use self::peers::Peers;
 use crate::env::cx::{Cx, Env};
 use crate::env::deadlines::Timer;
 use crate::env::invariants::Inspection;
-use crate::env::startup::{PEERS_ASKED_MAX, PeerData, Stage, Startup, is_empty_founder};
+use crate::env::startup::{PEERS_ASKED_MAX, PeerData, Stage, Startup};
 use crate::env::waiters::Waiter;
 use crate::io::boundary::AdminReply;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::Output;
 use crate::io::message::envelope::Message;
-use crate::io::message::{MembershipMessage, Receipt};
+use crate::io::message::{DiskCheck, MembershipMessage, Receipt};
 use crate::io::storage::request::StorageOp;
 use crate::model::flaw::Flaw;
 use crate::model::id::{CallId, NodeId};
-use crate::model::membership::boots::RescueNotes;
+use crate::model::membership::boots::DiskNote;
 use crate::model::membership::cluster::{Cluster, ClusterDigest};
 use crate::model::membership::copy_round::CopyRound;
 use crate::model::membership::member::{MemberStatus, Progress};
@@ -62,10 +62,15 @@ fn send_state_with(cx: &mut Cx, node: NodeId, receipt: Receipt) {
         node,
         Message::Membership(MembershipMessage::State {
             cluster,
-            ready: cx.startup.is_serving(),
+            ready: is_ready(cx),
             receipt,
+            check: Some(cx.startup.disk_check(cx.env, node)),
         }),
     );
+}
+
+fn is_ready(cx: &Cx) -> bool {
+    cx.startup.is_serving() || cx.startup.holds_requests(cx.env, cx.time())
 }
 
 #[derive(Debug, Default)]
@@ -114,7 +119,7 @@ struct SavedState {
     fence: u64,
     reaping_fence: u64,
     copy_round: Option<CopyRound>,
-    rescue_notes: RescueNotes,
+    note: DiskNote,
     revision: u64,
 }
 
@@ -157,11 +162,10 @@ impl Gossip {
     pub fn start(&mut self, cx: &mut Cx) {
         if cx.env.boot.cluster.is_some() {
             self.saved = self.state_to_save(cx);
-            cx.startup.expect_all_members(cx.env);
+            // This boot is not on the disk yet.
+            self.saved.note.later_boots.pop();
             let is_lost = cx.env.cluster.is_lost(cx.me());
             cx.env.needs_recovery = is_lost && !cx.has(Flaw::RecoveryForgottenByRestart);
-        } else {
-            cx.startup.expect_first_save();
         }
 
         for (node, member) in cx.env.cluster.members.iter() {
@@ -215,8 +219,8 @@ impl Gossip {
     }
 
     fn adopt(&mut self, cx: &mut Cx, mut changed: Cluster) {
-        if cx.startup.is_serving() {
-            changed.log_boot(cx.me(), &cx.env.boot);
+        if cx.startup.is_confirmed() {
+            changed.log_boots(cx.me(), cx.env.boot.store, &[]);
         }
         if changed == *cx.env.cluster {
             return;
@@ -272,7 +276,6 @@ impl Gossip {
 
         if has_status_changed {
             cx.env.members_changed = true;
-            cx.startup.on_members_changed(after);
             cx.env.liveness.set_peers(me, after.remaining_nodes());
         }
         if after.ring.phase() == Some(Phase::Copying) && after.replica_counts() != before.replica_counts() {
@@ -395,7 +398,7 @@ impl Gossip {
         if cx.env.cluster.is_gone(from) {
             // The sender may not know that it has left, or may have been restarted. Send it the current
             // state.
-            if let MembershipMessage::Digest { digest, ready }
+            if let MembershipMessage::Digest { digest, ready, .. }
             | MembershipMessage::Greeting { digest, ready, .. } = message
                 && (digest != cx.env.cluster_digest || !ready)
             {
@@ -405,16 +408,24 @@ impl Gossip {
         }
 
         match message {
-            MembershipMessage::Digest { digest, ready } => {
+            MembershipMessage::Digest { digest, ready, check } => {
+                cx.startup.note_question(from, check);
                 // A node sends its first digests before its store has reported a mark.
                 if !ready {
                     self.marks.note_restart(from);
-                    self.tell_starting_peer(cx, from);
                 }
+                self.tell_starting_peer(cx, from, ready, check);
 
                 // This message does not say whether the peer has all its data, but the cluster state does.
                 let is_lost = cx.startup.latest_cluster(cx.env).is_lost(from);
-                self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
+                self.on_digest(
+                    cx,
+                    from,
+                    digest,
+                    PeerData::reported(ready, !is_lost, check),
+                    None,
+                    check,
+                );
             }
             MembershipMessage::Greeting {
                 digest,
@@ -422,25 +433,27 @@ impl Gossip {
                 whole,
                 mine,
                 yours,
+                check,
             } => {
+                cx.startup.note_question(from, check);
                 self.marks.note_boot(from, mine);
-                if !ready {
-                    self.tell_starting_peer(cx, from);
-                }
+                self.tell_starting_peer(cx, from, ready, check);
 
                 self.marks.note(from, mine);
                 if let Some(seen) = cx.startup.boot_that_had_more(cx.env, yours) {
                     self.declare_stale(cx, seen);
                 }
-                let data = PeerData::reported(ready, whole);
-                self.on_digest(cx, from, digest, data, Some(mine.boot));
+                let data = PeerData::reported(ready, whole, check);
+                self.on_digest(cx, from, digest, data, Some(mine.boot), check);
             }
             MembershipMessage::State {
                 cluster,
                 ready,
                 receipt,
+                check,
             } => {
-                self.on_state(cx, from, &cluster, ready);
+                cx.startup.note_question(from, check);
+                self.on_state(cx, from, &cluster, ready, check);
                 if receipt == Receipt::Wanted {
                     self.owe_receipt(cx, from);
                 }
@@ -456,10 +469,11 @@ impl Gossip {
         }
     }
 
-    /// Sends `peer` what this node remembers of its store. That must arrive before the cluster state, with
-    /// which the peer may start to serve.
-    fn tell_starting_peer(&self, cx: &mut Cx, peer: NodeId) {
-        if cx.startup.is_serving() {
+    /// Sends a `peer` that is not serving what this node remembers of its store. That must arrive before the cluster
+    /// state, with which the peer may start to serve.
+    fn tell_starting_peer(&self, cx: &mut Cx, peer: NodeId, ready: bool, check: Option<DiskCheck>) {
+        let is_rechecking = check.is_some_and(|check| check.is_waiting) && cx.startup.is_safe();
+        if cx.startup.is_serving() && (!ready || is_rechecking) {
             self.send_digest(cx, peer);
         }
     }
@@ -471,11 +485,11 @@ impl Gossip {
         digest: ClusterDigest,
         data: PeerData,
         boot: Option<u64>,
+        check: Option<DiskCheck>,
     ) {
         cx.startup.note_answer(cx.env, cx.now.monotonic, from, data, boot);
-        cx.startup.note_heard(from);
 
-        let ready = data != PeerData::Undecided;
+        let ready = data.is_serving();
         if !ready {
             cx.env.liveness.note_starting(from, cx.now.monotonic);
         }
@@ -493,6 +507,7 @@ impl Gossip {
             }
         } else {
             cx.startup.note_compared(cx.env, from, &cx.env.cluster);
+            cx.startup.note_judgement(from, &cx.env.cluster, ready, check);
         }
 
         if digest == cx.env.cluster_digest || cx.env.boot.cluster.is_some() {
@@ -500,7 +515,14 @@ impl Gossip {
         }
     }
 
-    fn on_state(&mut self, cx: &mut Cx, from: NodeId, theirs: &Cluster, ready: bool) {
+    fn on_state(
+        &mut self,
+        cx: &mut Cx,
+        from: NodeId,
+        theirs: &Cluster,
+        ready: bool,
+        check: Option<DiskCheck>,
+    ) {
         cx.startup.note_if_waiting_to_join(cx.env);
         if !cx.env.cluster.is_same_cluster(theirs) {
             if !cx.startup.has_assumed_wrong_cluster(cx.env, theirs, ready) {
@@ -512,7 +534,8 @@ impl Gossip {
 
         self.check_own_store(cx, theirs);
         let is_complete = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
-        let data = PeerData::reported(ready, is_complete);
+        let data = PeerData::reported(ready, is_complete, check);
+        cx.startup.note_judgement(from, theirs, ready, check);
         if cx.startup.stage() == Stage::Stale {
             cx.startup.note_answer(cx.env, cx.now.monotonic, from, data, None);
             Self::note_state_while_stale(cx, from, theirs);
@@ -576,6 +599,7 @@ impl Gossip {
 
     pub fn on_timer(&mut self, cx: &mut Cx, work: WorkInProgress) {
         self.timer = None;
+        self.judge_disk(cx);
         if cx.startup.stage() == Stage::Stale {
             self.keep_data_if_cleared(cx);
             assert!(
@@ -587,12 +611,13 @@ impl Gossip {
             return;
         }
 
-        if cx.startup.stage() == Stage::Checking {
-            let is_time_up = cx.env.boot.cluster.is_some() && cx.startup.is_time_up(cx.env, cx.time());
-            if is_time_up || is_empty_founder(cx.env) {
-                self.serve_if_cleared(cx, None);
+        if !cx.startup.is_serving() {
+            self.serve_if_cleared(cx, None);
+            if cx.startup.is_waiting(cx.env) {
+                self.send_digest_to_all(cx);
+            } else {
+                self.send_digest_to_many(cx);
             }
-            self.send_digest_to_many(cx);
         } else if self.has_news {
             self.has_news = false;
             for node in self.random_peers(cx, FAN_OUT) {
@@ -609,7 +634,6 @@ impl Gossip {
             self.set_lost(cx, false);
         }
 
-        cx.startup.on_gossip_timer(cx.env);
         self.save(cx);
         self.report_progress(cx, work);
         self.rearm(cx);
@@ -635,7 +659,7 @@ impl Gossip {
             fence: cx.startup.fence_to_save(cx.env, self.saved.fence),
             reaping_fence: cx.env.cluster.reaping_fence(),
             copy_round: cx.env.cluster.copy_round(),
-            rescue_notes: cx.startup.notes_to_save(),
+            note: cx.startup.disk_note().clone(),
             revision: self.revision,
         }
     }
@@ -650,11 +674,8 @@ impl Gossip {
         }
 
         let state = self.state_to_save(cx);
-        // Writes wait for a completed save, even if the state has changed back since one failed.
-        let is_needed = state != self.saved || cx.startup.holds_back_unreplicated_writes();
-        if self.saving.is_none() && is_needed && cx.storage_has_room() {
-            let mut cluster =
-                Arc::clone(&cx.env.cluster).with_rescue_notes(&state.rescue_notes, cx.env.boot.store);
+        if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
+            let mut cluster = Arc::clone(&cx.env.cluster).with_disk_note(cx.me(), &state.note);
             if state.fence < cluster.fence {
                 Arc::make_mut(&mut cluster).fence = state.fence;
             }
@@ -668,7 +689,7 @@ impl Gossip {
         if let Some(state) = self.saving.take()
             && is_saved
         {
-            cx.startup.on_notes_saved(state.rescue_notes.clone());
+            cx.startup.on_state_saved();
             self.saved = state;
         }
 
@@ -685,7 +706,7 @@ impl Gossip {
             admin_reply(cx, call, result);
         }
 
-        let is_urgent = !self.has_saved_reaping(cx.env) || cx.startup.holds_back_unreplicated_writes();
+        let is_urgent = !self.has_saved_reaping(cx.env);
         if !self.unanswered_calls.is_empty() || (is_saved && is_urgent) {
             self.save(cx);
         }
@@ -798,7 +819,8 @@ impl Gossip {
     }
 
     fn greet(&self, cx: &mut Cx, node: NodeId, digest: ClusterDigest) {
-        let ready = cx.startup.is_serving();
+        let ready = is_ready(cx);
+        let check = Some(cx.startup.disk_check(cx.env, node));
         let is_lost = cx.env.cluster.is_lost(cx.me());
         let message = match cx.startup.own_mark() {
             Some(mine) => {
@@ -810,9 +832,10 @@ impl Gossip {
                     whole: is_complete,
                     mine,
                     yours,
+                    check,
                 }
             }
-            None => MembershipMessage::Digest { digest, ready },
+            None => MembershipMessage::Digest { digest, ready, check },
         };
         cx.send(node, Message::Membership(message));
     }

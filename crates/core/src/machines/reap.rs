@@ -41,7 +41,7 @@ pub(crate) use self::retention::replicates_before_reaping;
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::Inspection;
-use crate::env::waiters::{UpdateWaiter, Waiter};
+use crate::env::waiters::{ReapPremises, UpdateWaiter, Waiter};
 use crate::io::message::ReapMessage;
 use crate::io::message::envelope::Message;
 use crate::io::storage::request::StorageOp;
@@ -51,7 +51,6 @@ use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::limits::{ROUNDS_MAX, ReapLimits};
 use crate::model::record::{Stamp, Update};
-use crate::model::ring::RingVersion;
 use crate::model::time::{Instant, WallTime};
 use crate::model::version::{Digest, Siblings};
 
@@ -138,7 +137,7 @@ struct Candidate {
 #[derive(Debug)]
 struct Round {
     op: OpId,
-    premises: Premises,
+    premises: ReapPremises,
     /// The members that have not replied yet. At first, this includes this node.
     unanswered: BTreeSet<NodeId>,
     /// The tombstones on which all replies so far agree.
@@ -151,20 +150,11 @@ struct Round {
     asked_at: Instant,
 }
 
-/// What must stay the same for the replies of a round to count. Otherwise keys have different homes, or a
-/// member has reverted to a stale disk since it replied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Premises {
-    ring: RingVersion,
-    stamps_valid_from: u64,
-}
-
-impl Premises {
-    fn of(cx: &Cx) -> Self {
-        Self {
-            ring: cx.env.cluster.ring.version(),
-            stamps_valid_from: cx.env.cluster.stamps_valid_from(),
-        }
+fn premises(cx: &Cx) -> ReapPremises {
+    ReapPremises {
+        ring: cx.env.cluster.ring.version(),
+        stamps_valid_from: cx.env.cluster.stamps_valid_from(),
+        questions: cx.startup.questions_heard(),
     }
 }
 
@@ -198,7 +188,7 @@ impl Reaper {
             |_: &OpId, round: &mut Round| cx.time().since(round.asked_at) >= cx.env.config.request_timeout;
         for (_, round) in self.rounds.extract_if(.., is_overdue).collect::<Vec<_>>() {
             let has_same_voters = round.unanswered.is_subset(&Self::voters(cx));
-            if has_same_voters && round.premises == Premises::of(cx) && Self::can_ask(cx) {
+            if has_same_voters && round.premises == premises(cx) && Self::can_ask(cx) {
                 self.ask(cx, round);
             } else {
                 self.abandon(round);
@@ -388,7 +378,7 @@ impl Reaper {
         cx.cleanup_done(count);
         let round = Round {
             op: cx.next_op(),
-            premises: Premises::of(cx),
+            premises: premises(cx),
             unanswered: Self::voters(cx),
             candidates,
             fence,
@@ -459,7 +449,7 @@ impl Reaper {
         let Some(round) = self.rounds.remove(&op) else {
             return;
         };
-        if round.premises == Premises::of(cx) {
+        if round.premises == premises(cx) {
             self.apply_agreement(cx, round);
         } else {
             self.abandon(round);
@@ -577,7 +567,7 @@ impl Reaper {
             assert!(
                 node.may_await_update(|waiter| matches!(
                     waiter,
-                    UpdateWaiter::ReapDrop | UpdateWaiter::ReapStamp { .. }
+                    UpdateWaiter::ReapDrop | UpdateWaiter::ReapStamp(_)
                 )),
                 "the reaper waits for an update that is not running"
             );

@@ -1,30 +1,15 @@
-//! Rescues the writes that a node has coordinated on a stale disk, before the disk is quarantined because it
-//! is too old to be merged, or the node is no longer a member.
+//! Sends the homes the writes that only a stale or damaged disk may have, before it is quarantined. The
+//! [`RescueOrder`] says which those are.
 //!
-//! A node can serve for a while before it learns that its disk is stale. With `w = 1`, or with only former
-//! members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their
-//! dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk
-//! was copied, so it sends them only if this disk may have their last copy and no complete one
-//! [replaces](crate::env::startup::replacement) it, or if it has imported the key and forgotten the dots.
-//!
-//! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
-//! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped. If other
-//! members lack data, it also sends those whose [provenance](crate::model::record::Provenance) has a recent fence.
-//!
-//! A rescue changes nothing on the disk, except to delete what the cluster has reaped of a data type. After a crash, the
-//! next boot repeats it.
-
-mod home_reads;
+//! A rescue changes nothing on the disk. After a crash, the next boot repeats it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use self::home_reads::HomeRead;
 use crate::env::cx::Cx;
 use crate::env::invariants::Inspection;
 use crate::env::peer_requests::Requester;
-use crate::env::startup::replacement::Replacement;
-use crate::env::startup::rescue_order::RescueOrder;
+use crate::env::startup::rescue_order::{RescueOrder, Selection};
 use crate::env::waiters::{UpdateWaiter, Waiter};
 use crate::io::message::envelope::Message;
 use crate::io::message::{ReplicaMessage, rescued_write};
@@ -33,11 +18,10 @@ use crate::io::storage::{Page, StorageError};
 use crate::machines::hinted_handoff::transfer_time;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::membership::boots::Doubt;
 use crate::model::record::{Cutoff, Update};
-use crate::model::ring::{Partition, Token};
+use crate::model::ring::Partition;
 use crate::model::time::Instant;
-use crate::model::version::{Actor, Dot, Siblings, Version};
+use crate::model::version::{Siblings, Version};
 
 #[derive(Debug, Default)]
 pub(crate) struct Rescue {
@@ -47,11 +31,6 @@ pub(crate) struct Rescue {
     /// The next page of the current part starts after this key.
     after: Option<Key>,
     step: Step,
-    /// The versions that this boot had imported or inherited when the pass started.
-    foreign_dots: BTreeSet<(Token, Dot)>,
-    imported_actors: BTreeSet<(Token, Actor)>,
-    /// The data types of the current page that have not been sent yet.
-    home_reads: BTreeMap<OpId, HomeRead>,
     /// The records of the current page whose age the store is checking.
     age_checks: BTreeMap<OpId, (Key, Siblings)>,
 }
@@ -68,18 +47,14 @@ pub(crate) enum Age {
 struct Pass {
     /// The number of updates issued to the store when the pass started.
     updates: u64,
-    first_boot: Option<u64>,
-    doubt: Option<Doubt>,
-    replacement: Option<Replacement>,
+    selection: Selection,
 }
 
 impl Pass {
     fn of(cx: &Cx, order: &RescueOrder) -> Self {
         Self {
             updates: cx.env.pending_storage.updates_issued(),
-            first_boot: order.first_boot,
-            doubt: order.doubt,
-            replacement: order.replacement.clone(),
+            selection: order.selection.clone(),
         }
     }
 }
@@ -114,7 +89,6 @@ impl Rescue {
             Step::Sending { .. } | Step::Idle => cx.env.peer_requests.end_all(Requester::Rescue),
         }
 
-        self.home_reads.clear();
         self.age_checks.clear();
 
         let pass = Pass::of(cx, order);
@@ -151,8 +125,6 @@ impl Rescue {
             .map(|(home, _)| Part::Hints(home));
         // The hints are scanned first, so a rescue that needs no partitions can stop at the first one.
         self.parts = partitions.chain(hints).collect();
-        self.foreign_dots = cx.startup.foreign_dots(cx.env, order);
-        self.imported_actors = cx.startup.imported_actors();
         self.after = None;
     }
 
@@ -178,14 +150,17 @@ impl Rescue {
         for (key, siblings) in records {
             let op = cx.next_request(Requester::Rescue);
             let record_bytes = siblings.value_bytes();
-            if let Some(cutoff) = self.cutoff(order, &key) {
+            let is_hinted = matches!(self.parts.last(), Some(Part::Hints(_)));
+            if (is_hinted && order.selection.has_new_hints) || is_needed_whole(cx, order, &key, &siblings) {
+                send_to_receivers(cx, order, op, &key, &siblings);
+            } else if let Some(cutoff) = cutoff(&order.selection) {
                 cx.apply(
                     key.clone(),
                     Update::CheckAge(cutoff),
                     UpdateWaiter::RescueCheck(op),
                 );
                 self.age_checks.insert(op, (key, siblings));
-            } else if !self.send_versions(cx, order, op, &key, siblings) {
+            } else {
                 cx.env.peer_requests.end(op);
                 continue;
             }
@@ -204,23 +179,6 @@ impl Rescue {
         self.finish_page_if_done()
     }
 
-    /// Returns `None` if the record of `key` need not be sent whole, however new it is.
-    fn cutoff(&self, order: &RescueOrder, key: &Key) -> Option<Cutoff> {
-        let fence = order.replacement.as_ref().and_then(|others| others.covered_fence);
-        let import_boot = self
-            .first_boot(order)
-            .filter(|boot| order.imports.may_include(key, *boot));
-        fence.or(import_boot).map(|_| Cutoff { fence, import_boot })
-    }
-
-    /// Returns the first boot to rescue from the current part of the store.
-    fn first_boot(&self, order: &RescueOrder) -> Option<u64> {
-        match self.parts.last() {
-            Some(Part::Hints(_)) => order.first_hinted_boot,
-            _ => order.first_boot,
-        }
-    }
-
     /// Returns whether the next step is due. A record that the store could not check counts as new.
     pub fn on_age_checked(&mut self, cx: &mut Cx, order: &RescueOrder, op: OpId, age: Age) -> bool {
         let is_current = self.pass == Some(Pass::of(cx, order));
@@ -231,87 +189,7 @@ impl Rescue {
             send_to_receivers(cx, order, op, &key, &siblings);
             return false;
         }
-        !self.send_versions(cx, order, op, &key, siblings) && self.on_acknowledged(cx, op)
-    }
-
-    /// Starts to send the versions of a record that need a rescue. Returns `false` if there are none.
-    fn send_versions(
-        &mut self,
-        cx: &mut Cx,
-        order: &RescueOrder,
-        op: OpId,
-        key: &Key,
-        siblings: Siblings,
-    ) -> bool {
-        let rescued = self.versions_to_rescue(cx, order, key, siblings);
-        let Some(siblings) = rescued.filter(|siblings| !siblings.is_empty()) else {
-            return false;
-        };
-
-        if let Some(read) = HomeRead::start(cx, order, op, key, &siblings, &self.imported_actors) {
-            self.home_reads.insert(op, read);
-        } else {
-            send_to_receivers(cx, order, op, key, &siblings);
-        }
-        true
-    }
-
-    /// Returns the versions of a record that must be sent, or `None` if no boot has to be rescued from the
-    /// current part of the store.
-    fn versions_to_rescue(
-        &self,
-        cx: &Cx,
-        order: &RescueOrder,
-        key: &Key,
-        siblings: Siblings,
-    ) -> Option<Siblings> {
-        if has_recent_own_write(cx, order, &siblings) || may_be_last_copy(cx, order, key) {
-            return Some(siblings);
-        }
-
-        let boots = self.first_boot(order)?..=cx.env.boot.number;
-        let accepted_since = order.replacement.as_ref().and_then(|others| others.written_since);
-        Some(new_versions(&siblings, |version| {
-            let actor = version.dot.actor;
-            let is_own = actor.store == cx.env.boot.store
-                && boots.contains(&actor.boot)
-                && !order.doubt.is_some_and(|doubt| doubt.is_from_original(version));
-            let is_recent = accepted_since.is_some_and(|since| version.written_at >= since);
-            is_own || is_recent || self.foreign_dots.contains(&(key.token(), version.dot))
-        }))
-    }
-
-    pub fn on_read_reply(
-        &mut self,
-        cx: &mut Cx,
-        order: &RescueOrder,
-        from: NodeId,
-        op: OpId,
-        state: &Siblings,
-    ) {
-        if self.pass == Some(Pass::of(cx, order))
-            && let Some(read) = self.home_reads.get_mut(&op)
-            && read.on_reply(cx, order, from, op, state)
-        {
-            // This update adds nothing that the rest of the pass could miss.
-            self.pass = Some(Pass::of(cx, order));
-        }
-    }
-
-    /// Sends a data type, whose record now has the versions `siblings`.
-    pub fn on_reaped_content_deleted(
-        &mut self,
-        cx: &mut Cx,
-        order: &RescueOrder,
-        op: OpId,
-        siblings: Siblings,
-    ) {
-        if self.pass == Some(Pass::of(cx, order))
-            && let Some(HomeRead { key, .. }) = self.home_reads.remove(&op)
-            && let Some(siblings) = self.versions_to_rescue(cx, order, &key, siblings)
-        {
-            send_to_receivers(cx, order, op, &key, &siblings);
-        }
+        !send_own_writes(cx, order, op, &key, &siblings) && self.on_acknowledged(cx, op)
     }
 
     /// Returns whether the next step is due.
@@ -366,7 +244,7 @@ impl Rescue {
             "a rescue ends while the store is writing"
         );
         assert!(
-            pass.first_boot.is_none() || self.parts.is_empty(),
+            pass.selection.first_boot.is_none() || self.parts.is_empty(),
             "a rescue skips a part of the store"
         );
     }
@@ -404,11 +282,41 @@ fn send_to_receivers(cx: &mut Cx, order: &RescueOrder, op: OpId, key: &Key, sibl
             siblings: siblings.clone(),
             hint_home,
             fence,
-            put_at: None,
             is_conditional: false,
         };
         cx.send(to, Message::Replica(write));
     }
+}
+
+/// Returns `None` if no record is sent whole because of its age.
+fn cutoff(
+    &Selection {
+        fence, first_boot, ..
+    }: &Selection,
+) -> Option<Cutoff> {
+    fence.or(first_boot).map(|_| Cutoff {
+        fence,
+        import_boot: first_boot,
+    })
+}
+
+/// Sends the versions that this store has created since its disk was copied. Returns `false` if there are none.
+fn send_own_writes(cx: &mut Cx, order: &RescueOrder, op: OpId, key: &Key, siblings: &Siblings) -> bool {
+    let Some(first_boot) = order.selection.first_boot else {
+        return false;
+    };
+    let boots = first_boot..=cx.env.boot.number;
+    let own = new_versions(siblings, |version| {
+        version.dot.actor.store == cx.env.boot.store && boots.contains(&version.dot.actor.boot)
+    });
+    if !own.is_empty() {
+        send_to_receivers(cx, order, op, key, &own);
+    }
+    !own.is_empty()
+}
+
+fn is_needed_whole(cx: &Cx, order: &RescueOrder, key: &Key, siblings: &Siblings) -> bool {
+    has_recent_own_write(cx, order, siblings) || may_be_last_copy(cx, order, key)
 }
 
 fn has_recent_own_write(cx: &Cx, order: &RescueOrder, siblings: &Siblings) -> bool {
@@ -424,8 +332,8 @@ fn has_recent_own_write(cx: &Cx, order: &RescueOrder, siblings: &Siblings) -> bo
 /// Returns whether the other homes may lack `key` for another reason than a delete.
 fn may_be_last_copy(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
     let partition = order.cluster.ring.partition(key.token());
-    match &order.replacement {
-        Some(others) if others.complete.contains_key(&partition) => false,
+    match &order.selection.replacement {
+        Some(others) if others.complete.contains(&partition) => false,
         Some(others) if others.is_rest_needed => true,
         _ => has_single_home(cx, order, key),
     }
@@ -434,7 +342,7 @@ fn may_be_last_copy(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
 /// Returns whether `key` is rescued because its `n_val` is 1, now or on the stale disk. If the bucket has
 /// gained homes since the disk was copied, they may not have fetched its keys.
 fn has_single_home(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
-    order.has_single_homes
+    order.selection.has_single_homes
         && (order.cluster.n_val_of(key) == Some(1) || cx.env.cluster.n_val_of(key) == Some(1))
 }
 
@@ -463,6 +371,7 @@ mod tests {
     use super::*;
     use crate::model::id::{RequestId, StoreId};
     use crate::model::time::WallTime;
+    use crate::model::version::{Actor, Dot};
     use crate::model::version::{Expiry, Policy, Value};
 
     const ME: NodeId = NodeId(1);

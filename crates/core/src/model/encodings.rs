@@ -9,11 +9,11 @@
 //! | what a member's release supports | a suffix of its address | [`address`] |
 //! | cluster-wide protocol state | entries among the drivers' metadata | [`metadata`] |
 //! | a member's complete copies | such an entry | `inventory` |
-//! | what a node must rescue from a stale disk | such entries | `rescue_notes` |
+//! | when the members last confirmed a disk | such an entry | `disk_note` |
 //! | a rescued write of a former member | a hint for its sender | `io/message/rescued_write.rs` |
 
 pub mod address;
 pub mod attempt;
+mod disk_note;
 pub(crate) mod inventory;
 pub mod metadata;
-mod rescue_notes;

@@ -152,6 +152,8 @@ flaws! {
         EmptyStoreTakenForFirst = "empty-store-taken-for-first",
         /// Several nodes with stale disks each wait until the others have all their data.
         OldCopiesWaitForEachOther = "old-copies-wait-for-each-other",
+        /// A node serves from a disk of any age before it has heard the members.
+        OldCopyServesFirst = "old-copy-serves-first",
         /// A node quarantines a stale disk together with the writes that it has acknowledged on it.
         OldCopyDropsNewWrites = "old-copy-drops-new-writes",
         /// A node on a stale disk waits for the members listed on that disk, even if they have left or were

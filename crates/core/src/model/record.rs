@@ -17,7 +17,6 @@ mod forwarded_write_laws;
 #[cfg(test)]
 mod laws;
 mod limits;
-mod old_content;
 mod planted_bugs;
 mod provenance;
 mod removed_counts;
@@ -35,7 +34,6 @@ use xxhash_rust::xxh3::xxh3_128;
 
 pub(crate) use self::condition::Objection;
 pub use self::condition::{Condition, UnmetCondition};
-pub use self::old_content::{OldContent, RescuedKey};
 pub use self::provenance::{Cutoff, Provenance, Writer};
 pub use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
@@ -58,8 +56,6 @@ pub struct Record {
     pub stamp: Option<Stamp>,
     /// The homes that still lack the state of this record, sorted and without duplicates.
     pub hints: Vec<NodeId>,
-    /// Set if the last write was to a data type, and the node did not know yet whether its disk is stale.
-    pub old_content: Option<Arc<OldContent>>,
     /// `None` if an earlier release last wrote the record.
     pub provenance: Option<Provenance>,
 }

@@ -10,6 +10,11 @@ use crate::model::membership::{Cluster, Plan, PlanError};
 
 impl Machines {
     pub(super) fn on_admin(&mut self, cx: &mut Cx, AdminRequest { call, op }: AdminRequest) {
+        if op == AdminOp::ForceStart {
+            self.force_start(cx);
+            admin_reply(cx, call, Ok(None));
+            return;
+        }
         if !self.gossip.serves(cx.env, cx.startup) {
             admin_reply(cx, call, Err(PlanError::NotAMember));
             return;

@@ -4,7 +4,6 @@ use super::Machines;
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
 use crate::env::overload::Work;
-use crate::env::startup::Stage;
 use crate::io::boundary::ClientRequest;
 use crate::io::boundary::reply::{ClientError, Overload};
 use crate::machines::coordinator::PutRequest;
@@ -47,14 +46,14 @@ impl Machines {
 
     /// Serves a request, or queues it if this node will be able to serve it soon.
     pub(super) fn serve_or_queue(&mut self, cx: &mut Cx, client: ClientCall) {
-        // Only an active member serves, and not while it is still `Checking` its disk with its peers.
+        // Only an active member serves, and not while it is still checking its disk with its peers.
         if self.gossip.serves(cx.env, cx.startup) {
             if self.wait_for_clocks(cx, &client.request, client.expires_at) {
                 self.waiting_clients.push(client);
             } else {
                 self.serve(cx, client);
             }
-        } else if cx.startup.stage() == Stage::Checking && cx.env.cluster.is_active(cx.me()) {
+        } else if cx.startup.is_about_to_serve(cx.env, cx.time()) && cx.env.cluster.is_active(cx.me()) {
             self.wake_waiting_clients(cx, client.expires_at);
             self.waiting_clients.push(client);
         } else {

@@ -92,8 +92,6 @@ impl Machines {
             return put.refuse(cx, caller, ClientError::Unfit(UnmetCondition::NotFound));
         }
 
-        cx.startup
-            .record_write_quorum(cx.env.boot.number, put.needs.total);
         self.puts.merge(cx, caller, put, replies.renewed(now, expiry));
     }
 }

@@ -32,9 +32,6 @@ impl Machines {
         }
         self.start_gets_of_listings(cx);
         self.reaper.follow_up(cx, &mut self.gossip);
-        if cx.startup.take_save_request() {
-            self.gossip.save(cx);
-        }
         if core::mem::take(&mut cx.env.needs_recovery) {
             self.exchanges.recover(cx);
         }

@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::Machines;
+use super::held_messages::waits_for_recheck;
 use crate::env::cx::Cx;
 use crate::env::peer_requests::Requester;
 use crate::env::reports::{Reports, raise_lag};
@@ -41,6 +42,14 @@ impl Machines {
             cx.end_suspicion(from);
         }
 
+        if cx.startup.holds_requests(cx.env, cx.time()) && waits_for_recheck(&message) {
+            self.held_messages.hold(from, message);
+        } else {
+            self.dispatch(cx, from, message);
+        }
+    }
+
+    pub(super) fn dispatch(&mut self, cx: &mut Cx, from: NodeId, message: Message) {
         match message {
             Message::Link(LinkMessage::RoundTrip(time)) => cx.env.liveness.set_round_trip(from, time),
             Message::Link(outcome @ (LinkMessage::Connected(_) | LinkMessage::Refused)) => {
@@ -84,6 +93,7 @@ impl Machines {
             cluster,
             ready,
             receipt,
+            ..
         } = &message
         {
             self.settings.on_state(from, cluster, *ready, *receipt);
@@ -100,7 +110,7 @@ impl Machines {
         if !was_compared && cx.startup.is_compared_with(cx.env, from) {
             self.gets.read_again_from(cx, from);
         }
-        self.release_held_reads(cx);
+        self.release_held_messages(cx);
 
         self.quarantine_when_safe(cx);
         self.reject_waiting_clients(cx, &known);

@@ -10,12 +10,18 @@ use crate::env::startup::Verdict;
 use crate::io::boundary::output::Output;
 use crate::io::storage::{Page, StorageError};
 use crate::machines::rescue::Age;
-use crate::model::flaw::Flaw;
-use crate::model::id::{NodeId, OpId};
+use crate::model::id::OpId;
 use crate::model::key::Key;
 use crate::model::version::Siblings;
 
 impl Machines {
+    /// The next round of gossip takes the other steps that this allows.
+    pub(super) fn force_start(&mut self, cx: &mut Cx) {
+        cx.startup.force(cx.env, cx.now.monotonic);
+        self.gossip.serve_if_cleared(cx, None);
+        self.quarantine_when_safe(cx);
+    }
+
     /// Call this after each answer from a peer, and after each step of the rescue.
     pub(super) fn quarantine_when_safe(&mut self, cx: &mut Cx) {
         cx.startup.note_if_data_is_needed(cx.env, cx.now.monotonic);
@@ -33,14 +39,11 @@ impl Machines {
             if !is_complete {
                 return;
             }
+            self.rescue.assert_complete(cx);
         }
 
         cx.startup
             .assert_justified(cx.env, cx.time(), Verdict::Quarantine);
-        if cx.startup.has_unreplicated_writes() && !cx.has(Flaw::OldCopyDropsNewWrites) {
-            self.rescue.assert_complete(cx);
-        }
-
         let seen = cx.startup.stop();
         cx.out.push(Output::StartOver {
             seen,
@@ -65,18 +68,6 @@ impl Machines {
             records,
         });
         self.on_rescue_page(cx, page);
-    }
-
-    pub(super) fn on_rescue_read(&mut self, cx: &mut Cx, from: NodeId, op: OpId, state: &Siblings) {
-        if let Some(order) = cx.startup.rescue_order(cx.env, cx.now) {
-            self.rescue.on_read_reply(cx, &order, from, op, state);
-        }
-    }
-
-    pub(super) fn on_rescue_delete(&mut self, cx: &mut Cx, op: OpId, state: Siblings) {
-        if let Some(order) = cx.startup.rescue_order(cx.env, cx.now) {
-            self.rescue.on_reaped_content_deleted(cx, &order, op, state);
-        }
     }
 
     pub(super) fn on_rescue_check(&mut self, cx: &mut Cx, op: OpId, age: Age) {

@@ -7,6 +7,7 @@ use super::Machines;
 use crate::env::cx::Cx;
 use crate::env::missed_writes::MissedWrites;
 use crate::env::peer_requests::Requester;
+use crate::io::message::envelope::Message;
 use crate::io::message::{ReplicaError, ReplicaMessage};
 use crate::machines::replica::ReplicaServer;
 use crate::model::flaw::UNFENCED;
@@ -38,7 +39,6 @@ impl Machines {
                 siblings,
                 hint_home,
                 fence,
-                put_at,
                 is_conditional,
             } => {
                 // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
@@ -50,8 +50,6 @@ impl Machines {
                     self.gossip.adopt_fence_of_request(cx, from, fence);
                 }
 
-                cx.startup
-                    .note_replica_write(cx.env, from, &key, &siblings, put_at);
                 self.note_write(cx, from, &key, &siblings, hint_home);
                 ReplicaServer::on_write(cx, from, op, key, siblings, hint_home, is_conditional);
             }
@@ -97,7 +95,7 @@ impl Machines {
                 }
                 let has_compared = self.gossip.ensure_compared_with(cx, from);
                 if !has_compared {
-                    self.held_reads.hold(from, message.clone());
+                    self.held_messages.hold(from, Message::Replica(message.clone()));
                 }
                 has_compared
             }
@@ -107,17 +105,6 @@ impl Machines {
                 MissedWrites::on_refusal(cx, key);
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
                 false
-            }
-            // A peer whose join this node has missed suggests a stale disk. With one home per key, the write
-            // would then have to be rescued, which can bring back the deleted keys of its bucket.
-            ReplicaMessage::Write { op, .. }
-                if cx.env.cluster.homes_per_key() == 1 && !cx.env.cluster.has_joined(from) =>
-            {
-                let has_compared = self.gossip.ensure_compared_with(cx, from);
-                if !has_compared {
-                    ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
-                }
-                has_compared
             }
             // A get ignores a peer until the two have compared cluster states, and then asks it again. This
             // node's disk may be stale, with a value that has since been deleted and reaped. The peer's reply
@@ -170,11 +157,6 @@ impl Machines {
             }
             Some(Requester::Exchange(exchange)) => self.exchanges.on_read_reply(cx, exchange, op, result),
             Some(Requester::Rebuilder) => self.rebuilder.on_read_reply(cx, from, op, result),
-            Some(Requester::Rescue) => {
-                if let Ok(state) = result {
-                    self.on_rescue_read(cx, from, op, &state);
-                }
-            }
             None => self.gets.on_late_reply(cx, from),
             _ => {}
         }

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use super::Machines;
 use crate::env::cx::Cx;
 use crate::env::waiters::{CopyStatus, UpdateWaiter, Waiter};
-use crate::io::message::ReplicaError;
 use crate::io::storage::completion::StorageCompletion;
 use crate::io::storage::{RecordSummary, StorageError};
 use crate::machines::anti_entropy::ExchangeServer;
@@ -145,21 +144,11 @@ impl Machines {
         }
     }
 
-    /// A write that only this node has is not acknowledged until the node has saved that it has such writes, or it
-    /// could not rescue them if its disk proves to be out of date.
     fn on_cluster_saved(&mut self, cx: &mut Cx, is_saved: bool) {
-        let was_awaited = cx.startup.holds_back_unreplicated_writes();
+        let is_first = !cx.startup.has_saved_state();
         self.gossip.on_saved(cx, is_saved);
-        if was_awaited {
-            self.puts.on_unreplicated_writes_saved(cx);
-        }
-
-        for (to, op) in cx.startup.take_held_acks() {
-            if is_saved {
-                ReplicaServer::on_write_durable(cx, to, op);
-            } else {
-                ReplicaServer::write_reply(cx, to, op, Err(ReplicaError::Storage(StorageError::Failed)));
-            }
+        if is_first {
+            self.puts.on_first_save(cx);
         }
     }
 

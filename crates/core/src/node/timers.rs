@@ -110,6 +110,7 @@ impl Machines {
             is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
         };
         self.gossip.on_timer(cx, work);
+        self.release_held_messages(cx);
         MissedWrites::poll(cx);
 
         if self.gossip.serves(cx.env, cx.startup) && self.admit(cx).is_ok() {

@@ -112,8 +112,7 @@ impl Machines {
         use Stage::{Applied, Durable, Rejected};
         use UpdateWaiter::{
             Confirm, CopyCheck, DurableDots, ExchangeMerge, Expiry, HandoffDrop, HintDelete, HintRedirect,
-            HintRelease, Ignored, Put, PutHint, ReapDrop, ReapStamp, Rebuild, RescueCheck, RescueDelete,
-            Write,
+            HintRelease, Ignored, Put, PutHint, ReapDrop, ReapStamp, Rebuild, RescueCheck, Write,
         };
 
         match (waiter, stage) {
@@ -142,13 +141,12 @@ impl Machines {
             (HintDelete { home, delivered }, stage) => {
                 self.on_hint_delete_stage(cx, home, delivered, key, stage);
             }
-            (RescueDelete(op), Applied(_, change)) => self.on_rescue_delete(cx, op, change.siblings),
             (RescueCheck(op), Rejected(_, UpdateError::MovedOn)) => self.on_rescue_check(cx, op, Age::Old),
             (RescueCheck(op), _) => self.on_rescue_check(cx, op, Age::PossiblyNew),
             (Expiry, stage) => self.sweeper.on_applied(cx, matches!(stage, Applied(..))),
-            (ReapStamp { ring }, stage) => {
+            (ReapStamp(premises), stage) => {
                 if let Applied(_, change) = stage {
-                    self.reaper.on_stamped(cx, &key, ring, &change);
+                    self.reaper.on_stamped(cx, &key, premises, &change);
                 }
                 self.reaper.on_update_ended(cx);
             }
@@ -187,7 +185,7 @@ impl Machines {
                 self.rebuilder.on_rebuilt(cx, key);
                 self.hints.schedule_all(cx);
             }
-            (Rebuild | RescueDelete(_) | Ignored, _) => {}
+            (Rebuild | Ignored, _) => {}
         }
     }
 

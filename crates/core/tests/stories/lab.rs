@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
+use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingRequest, Part};
-use cartwheel_core::membership::{Cluster, Contact, LastBoot};
+use cartwheel_core::membership::{Cluster, Contact, LastBoot, NotReadyReason};
 use cartwheel_core::message::Message;
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};
 use cartwheel_core::storage::{StorageCompletion, StorageError, Ticket};
@@ -79,6 +80,7 @@ pub struct TestCluster {
     pub leave_wait: Duration,
     /// Nodes started with `None` neither sweep nor compare clocks.
     pub expiry_interval: Option<Duration>,
+    pub flaw: Option<Flaw>,
     pub tombstone_retention: Option<Duration>,
     /// How far ahead each node's wall clock is.
     pub clock_leads: BTreeMap<u64, Duration>,
@@ -125,6 +127,7 @@ fn ring_of_earlier_release(nodes: u64) -> Ring {
     Ring::from_parts(RingEpoch::FIRST, owners, None).unwrap()
 }
 
+#[derive(Clone)]
 pub struct DiskCopy {
     node: u64,
     records: BTreeMap<Key, Record>,
@@ -202,6 +205,7 @@ impl TestCluster {
             keeps_inventory: true,
             leave_wait: Duration::ZERO,
             expiry_interval: None,
+            flaw: None,
             tombstone_retention: None,
             clock_leads: BTreeMap::new(),
             repeated_boots: BTreeMap::new(),
@@ -249,6 +253,15 @@ impl TestCluster {
     }
 
     /// Describes the cluster as `node` sees it, and the number of partitions that each node owns.
+    pub fn force_start(&mut self, node: u64) {
+        assert!(self.held_back(node).is_some_and(|reason| reason.can_be_forced()));
+        self.administer(node, AdminOp::ForceStart);
+    }
+
+    pub fn held_back(&self, node: u64) -> Option<NotReadyReason> {
+        self.status(node).held_back(self.now)
+    }
+
     pub fn show_cluster(&self, node: u64) -> String {
         let cluster = self.nodes[&node].status().cluster().clone();
         let mut shares: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -310,6 +323,7 @@ impl TestCluster {
             config.founding_wait = Duration::from_secs(4);
         }
         config.fallbacks_fill_reads = self.fallbacks_fill_reads;
+        config.flaw = self.flaw;
         config.tombstone_retention = self.tombstone_retention;
         config.keeps_inventory = self.keeps_inventory;
         config.leave_wait = self.leave_wait;
@@ -697,6 +711,12 @@ impl TestCluster {
 
     pub fn siblings(&self, node: u64, key: &Key) -> Siblings {
         self.disks[&node][key].siblings.clone()
+    }
+
+    pub fn has_value(&self, node: u64, key: &Key) -> bool {
+        self.disks[&node]
+            .get(key)
+            .is_some_and(|record| record.siblings.is_found())
     }
 
     pub fn records(&self, node: u64) -> usize {

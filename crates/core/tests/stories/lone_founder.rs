@@ -54,8 +54,11 @@ fn a_lone_founder_does_not_bootstrap_while_former_peers_contact_it() {
 }
 
 #[test]
-fn a_lone_founder_waits_only_on_an_empty_disk_and_new_nodes_do_not_delay_it() {
+fn a_lone_founder_waits_only_without_a_recent_disk_and_new_nodes_do_not_delay_it() {
     let mut cluster = TestCluster::of_one();
+    cluster.tombstone_retention = Some(10 * LONG);
+    cluster.restart(1);
+    cluster.advance(LONG);
     cluster.restart(1);
     assert!(cluster.status(1).serves());
     cluster.lose_disk(1);

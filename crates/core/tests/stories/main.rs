@@ -34,9 +34,10 @@ mod script;
 mod settings;
 mod siblings;
 mod slow_peers;
-mod stale_data_types;
+mod snapshot_search;
 mod starts;
 mod types;
+mod waiting;
 
 use cartwheel_core::datatype::{Op, SetOp};
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::membership::NotReadyReason;
 use cartwheel_core::message::{Message, ReapMessage};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::{Context, Value};
@@ -46,7 +47,7 @@ fn a_stale_copy_is_quarantined_after_a_power_cut_right_after_a_reaping() {
 }
 
 #[test]
-fn a_stale_copy_that_starts_before_its_peers_spreads_nothing() {
+fn a_stale_copy_that_is_forced_to_start_before_its_peers_spreads_nothing() {
     let mut cluster = TestCluster::new(3);
     cluster.put(1, "milk", Context::EMPTY);
     let copy = cluster.copy_disk(1);
@@ -54,6 +55,7 @@ fn a_stale_copy_that_starts_before_its_peers_spreads_nothing() {
     cluster.cut.insert(1);
     cluster.restart_all(vec![copy.restored()]);
     cluster.advance(LONG);
+    cluster.force_start(1);
     assert!(
         cluster.status(1).serves(),
         "no peer has told n1 that its disk is stale"
@@ -78,6 +80,8 @@ fn a_late_request_from_before_a_rollback_does_not_hide_that_a_disk_is_stale() {
     let fence = cluster.status(2).cluster().fence;
     cluster.cut.extend([3, 4, 5]);
     cluster.restart_all(copies);
+    cluster.advance(LONG);
+    cluster.force_start(1);
     cluster.advance(LONG);
     cluster.deliver(
         2,
@@ -109,6 +113,7 @@ fn a_write_that_only_a_stale_copy_holds_outlives_it_and_brings_nothing_back() {
         cluster.cut.insert(1);
         cluster.restart_all(vec![copy]);
         cluster.advance(LONG);
+        cluster.force_start(1);
         let put = cluster.put_with(
             1,
             "bread",
@@ -146,15 +151,20 @@ fn backups_from_before_and_after_a_reaping_are_restored_together() {
     assert!((1..=3).all(|node| cluster.status(node).serves()));
 }
 
-/// The copies cannot determine whether `bread` was reaped or never reached the third home.
+/// Without a retention, the copies cannot determine whether `bread` was reaped or never reached the third home.
 #[test]
-fn several_stale_copies_keep_what_only_they_have() {
+fn several_stale_copies_keep_what_only_they_have_if_the_operator_says_so() {
     for (nodes, old) in [(3, &[1, 2][..]), (5, &[1, 2]), (5, &[1, 2, 4, 5])] {
         let mut cluster = TestCluster::new(nodes);
         cluster.put(1, "bread", Context::EMPTY);
         let copies = old.iter().map(|node| cluster.copy_disk(*node)).collect();
         delete_and_reap(&mut cluster);
         cluster.restart_all(copies);
+        cluster.advance(3 * LONG);
+        for node in old {
+            assert_eq!(cluster.held_back(*node), Some(NotReadyReason::LastCopy));
+        }
+        old.iter().for_each(|node| cluster.force_start(*node));
         cluster.advance(3 * LONG);
         assert_eq!(
             cluster.count_events(|event| *event == Event::OldDataKept),
@@ -233,6 +243,8 @@ fn a_bucket_that_had_one_home_keeps_only_its_own_keys_of_a_stale_copy() {
     cluster.advance(LONG);
     delete_and_reap(&mut cluster);
     cluster.restart_all(vec![copy]);
+    cluster.advance(LONG);
+    cluster.force_start(2);
     cluster.advance(LONG);
     assert_eq!(nodes_that_started_over(&cluster), ["n2"]);
     let reads = [cluster.get_key(2, single), cluster.get(2, Quorum::All)];

@@ -132,6 +132,7 @@ impl Story {
             .map(|node| cluster.copy_disk(*node))
             .collect();
         cluster.restart(writer);
+        cluster.advance(LONG);
         self.grow(&mut cluster);
         ask(
             &mut cluster,
@@ -149,6 +150,11 @@ impl Story {
             .extend((1..=4).filter(|node| !self.returning.contains(node)));
         cluster.restart_all(copies);
         cluster.advance(LONG);
+        // The writer has reason to wait only if it knows of a node that is cut off.
+        let knows_others = self.lists_all_members || self.founders > self.returning.len() as u64;
+        if knows_others && self.retention.is_none() {
+            cluster.force_start(writer);
+        }
         ask(&mut cluster, writer, "new", put(w));
         ask(
             &mut cluster,

@@ -10,9 +10,9 @@ use cartwheel_core::{AdminOp, ClientOp, Event, Key, WriteOptions};
 use crate::LONG;
 use crate::lab::{DiskCopy, TestCluster, key, key_in};
 
-const RETENTION: Duration = Duration::from_secs(20);
+pub const RETENTION: Duration = Duration::from_secs(20);
 /// Enough time for the rounds before and after the retention.
-const REAPING: Duration = Duration::from_secs(130);
+pub const REAPING: Duration = Duration::from_secs(130);
 
 pub fn cluster_that_reaps(nodes: u64) -> TestCluster {
     let mut cluster = TestCluster::new(nodes);
@@ -22,7 +22,7 @@ pub fn cluster_that_reaps(nodes: u64) -> TestCluster {
     cluster
 }
 
-fn cluster_with_milk(nodes: u64) -> TestCluster {
+pub fn cluster_with_milk(nodes: u64) -> TestCluster {
     let mut cluster = cluster_that_reaps(nodes);
     cluster.put(1, "milk", Context::EMPTY);
     cluster
@@ -34,6 +34,13 @@ pub fn restart(cluster: &mut TestCluster, nodes: u64, copies: Vec<DiskCopy>) {
     cluster.advance(2 * LONG);
 }
 
+/// The other stale disks follow the forced one.
+fn restart_by_force(cluster: &mut TestCluster, nodes: u64, copies: Vec<DiskCopy>, forced: u64) {
+    restart(cluster, nodes, copies);
+    cluster.force_start(forced);
+    cluster.advance(LONG);
+}
+
 pub fn delete(cluster: &mut TestCluster, key: &Key) {
     let read = cluster.get_key(1, key.clone());
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
@@ -41,7 +48,7 @@ pub fn delete(cluster: &mut TestCluster, key: &Key) {
     cluster.advance(REAPING);
 }
 
-fn copy_and_delete_milk(cluster: &mut TestCluster, nodes: &[u64]) -> Vec<DiskCopy> {
+pub fn copy_and_delete_milk(cluster: &mut TestCluster, nodes: &[u64]) -> Vec<DiskCopy> {
     let copies = nodes.iter().map(|node| cluster.copy_disk(*node)).collect();
     delete(cluster, &key());
     assert!(cluster.disk(1).0.is_empty(), "the tombstone is reaped");
@@ -72,7 +79,7 @@ fn put_bread_without_hint(cluster: &mut TestCluster) {
     assert_eq!(cluster.hint_count(1), 1);
 }
 
-fn assert_only_bread_remains(cluster: &mut TestCluster) {
+pub fn assert_only_bread_remains(cluster: &mut TestCluster) {
     cluster.advance(3 * LONG);
     assert_eq!(
         [key(), bread()].map(|key| read(cluster, &key)),
@@ -107,13 +114,13 @@ fn a_reaping_waits_until_every_home_has_the_writes_of_older_disks() {
 }
 
 #[test]
-fn two_stale_disks_rescue_what_they_accepted_while_the_complete_member_was_away() {
+fn two_stale_disks_rescue_what_they_have_accepted_after_a_forced_start() {
     for restarts in 0..2 {
         let mut cluster = cluster_with_milk(3);
         let copies = copy_and_delete_milk(&mut cluster, &[1, 2]);
         cluster.hint_bytes_max = 1;
         cluster.cut.insert(3);
-        restart(&mut cluster, 3, copies);
+        restart_by_force(&mut cluster, 3, copies, 1);
         put_bread_without_hint(&mut cluster);
         for _ in 0..restarts {
             restart(&mut cluster, 3, Vec::new());
@@ -125,24 +132,16 @@ fn two_stale_disks_rescue_what_they_accepted_while_the_complete_member_was_away(
 }
 
 #[test]
-#[ignore = "second tier: slow"]
-fn a_stale_disk_does_not_take_the_writes_of_its_original_for_its_own() {
+fn two_stale_disks_with_wrong_clocks_rescue_what_they_have_accepted() {
     for restarts in 0..2 {
-        let mut cluster = cluster_that_reaps(3);
-        let older = cluster.copy_disk(1);
-        let boot = cluster.next_boot_number();
+        let mut cluster = cluster_with_milk(3);
+        cluster.clock_leads = [1, 2, 3].map(|node| (node, REAPING)).into();
         restart(&mut cluster, 3, Vec::new());
-        cluster.put(1, "milk", Context::EMPTY);
-        let mut copies = copy_and_delete_milk(&mut cluster, &[2]);
-        copies.push(older);
-
+        let copies = copy_and_delete_milk(&mut cluster, &[1, 2]);
+        cluster.clock_leads.retain(|node, _| *node == 3);
         cluster.cut.insert(3);
-        cluster.repeated_boots.insert(1, boot);
         restart(&mut cluster, 3, copies);
-        put_bread(&mut cluster, 1);
-        cluster.get_key(1, key());
-        cluster.advance(LONG);
-        assert_eq!(cluster.disk(1).0, ["milk"], "n1 has fetched it from n2");
+        put_bread(&mut cluster, 2);
         for _ in 0..restarts {
             restart(&mut cluster, 3, Vec::new());
         }
@@ -152,61 +151,28 @@ fn a_stale_disk_does_not_take_the_writes_of_its_original_for_its_own() {
     }
 }
 
-/// Returns a cluster in which n1 and n2 serve on stale disks, and the clock of n2 is behind by `lag`.
-fn two_stale_disks(lag: Duration) -> TestCluster {
-    let mut cluster = cluster_with_milk(3);
-    let copies = copy_and_delete_milk(&mut cluster, &[1, 2]);
-    cluster.cut.insert(3);
-    cluster.clock_leads = [(1, lag), (3, lag)].into();
-    restart(&mut cluster, 3, copies);
-    cluster
-}
-
 #[test]
-fn a_write_on_stale_disks_outlives_the_disk_of_its_coordinator_whatever_its_clock_says() {
-    for lag in [Duration::ZERO, 10 * RETENTION] {
-        let mut cluster = two_stale_disks(lag);
-        put_bread(&mut cluster, 2);
-
-        cluster.cut = [1].into();
-        cluster.lose_disk(2);
-        restart(&mut cluster, 3, Vec::new());
-        cluster.cut.clear();
-        assert_only_bread_remains(&mut cluster);
-    }
-}
-
-#[test]
-fn a_replica_in_doubt_acknowledges_no_write_that_it_would_not_rescue_after_a_crash() {
-    let mut cluster = two_stale_disks(10 * RETENTION);
-    cluster.cannot_save.insert(1);
-    let put = cluster.put_key(2, bread(), Value::Data("bread".into()));
-    cluster.advance(LONG);
-    assert!(cluster.reply(put).unwrap().is_err());
-
-    cluster.cannot_save.clear();
-    put_bread(&mut cluster, 2);
-}
-
-#[test]
-fn a_write_that_stale_fallbacks_have_handed_off_is_rescued_whatever_its_timestamp() {
+fn a_write_that_stale_fallbacks_have_handed_off_is_rescued() {
     let mut cluster = cluster_with_milk(5);
     let copies = copy_and_delete_milk(&mut cluster, &[1, 2, 4, 5]);
     cluster.cut = [1, 2, 3].into();
-    cluster.clock_leads = [1, 2, 3].map(|node| (node, 10 * RETENTION)).into();
-    restart(&mut cluster, 5, copies);
+    restart_by_force(&mut cluster, 5, copies, 4);
     put_bread(&mut cluster, 4);
     cluster.cut.insert(4);
     cluster.lose_disk(4);
 
     for _ in 0..2 {
-        restart(&mut cluster, 5, Vec::new());
+        restart_by_force(&mut cluster, 5, Vec::new(), 5);
         cluster.cut = [3, 4].into();
         cluster.advance(LONG);
     }
     cluster.cut.insert(5);
     cluster.lose_disk(5);
     cluster.cut.clear();
+    cluster.advance(LONG);
+    for node in [1, 2] {
+        cluster.force_start(node);
+    }
     assert_only_bread_remains(&mut cluster);
 }
 
@@ -220,6 +186,9 @@ fn a_write_on_resumed_machines_outlives_the_disk_of_its_coordinator() {
     for snapshot in snapshots {
         cluster.resume(snapshot);
     }
+    cluster.advance(LONG);
+    assert!(!cluster.status(1).serves() && !cluster.status(2).serves());
+    cluster.force_start(1);
     cluster.advance(LONG);
     put_bread(&mut cluster, 2);
 
@@ -235,7 +204,7 @@ fn a_new_disk_spreads_nothing_that_it_has_fetched_from_a_stale_one() {
     let mut cluster = cluster_with_milk(3);
     let copies = copy_and_delete_milk(&mut cluster, &[1]);
     cluster.cut.extend([2, 3]);
-    restart(&mut cluster, 3, copies);
+    restart_by_force(&mut cluster, 3, copies, 1);
     cluster.cut.remove(&2);
     cluster.lose_disk(2);
     cluster.read_clocks(2);
@@ -256,6 +225,10 @@ fn only_partitions_without_a_complete_home_are_rescued_whole() {
         put_bread(&mut cluster, 1);
         let copies = copy_and_delete_milk(&mut cluster, stale);
         restart(&mut cluster, 5, copies);
+        for node in stale.iter().filter(|_| !expected.is_empty()) {
+            cluster.force_start(*node);
+            cluster.advance(LONG);
+        }
         cluster.advance(3 * LONG);
 
         assert_eq!(
@@ -336,7 +309,7 @@ fn a_damaged_store_rescues_what_it_has_accepted_under_an_outdated_fence() {
 
     cluster.hint_bytes_max = 1;
     cluster.cut.insert(3);
-    restart(&mut cluster, 3, copies);
+    restart_by_force(&mut cluster, 3, copies, 1);
     put_bread(&mut cluster, 2);
     cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_) | Message::Replica(_));
     cluster.cut.clear();
@@ -361,7 +334,7 @@ fn an_import_on_a_stale_disk_brings_back_no_other_key_of_its_bucket_after_a_rest
     delete(&mut cluster, &imported);
 
     cluster.cut.insert(3);
-    restart(&mut cluster, 3, copies);
+    restart_by_force(&mut cluster, 3, copies, 1);
     let options = WriteOptions::default();
     let import = cluster.ask_key(1, imported.clone(), ClientOp::Merge { siblings, options });
     cluster.advance(LONG);

@@ -226,6 +226,7 @@ fn states_that_are_out_of_date_on_arrival_get_one_answer() {
     cluster.is_delayed = |from, to, _| (from, to) == (1, 2);
     for _ in 0..10 {
         let state = MembershipMessage::State {
+            check: None,
             receipt: Receipt::None,
             cluster: Arc::clone(&old),
             ready: true,
@@ -245,6 +246,7 @@ fn rescue_slowly(is_moving: bool) -> TestCluster {
     cluster.cut.insert(1);
     cluster.restart_all(vec![copy]);
     cluster.advance(LONG);
+    cluster.force_start(1);
 
     let options = WriteOptions {
         w: Quorum::One,

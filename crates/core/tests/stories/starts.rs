@@ -241,6 +241,7 @@ fn a_member_on_a_new_disk_does_not_serve_with_a_state_from_before_its_boot() {
     let mut cluster = TestCluster::new(3);
     cluster.advance(LONG);
     let delayed = MembershipMessage::State {
+        check: Some(Default::default()),
         receipt: Receipt::None,
         cluster: cluster.copy_disk(2).cluster,
         ready: true,

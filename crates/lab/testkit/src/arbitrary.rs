@@ -204,7 +204,6 @@ fn record(g: &mut Gen) -> Record {
         last_dot: option(g, dot_of_member),
         stamp: option(g, stamp),
         hints,
-        old_content: None,
         provenance: None,
     }
 }

@@ -125,7 +125,6 @@ fn redact_update(update: &mut Update) {
         | Update::DeleteHint { .. }
         | Update::Expire { .. }
         | Update::Stamp { .. }
-        | Update::DeleteReaped(_)
         | Update::CheckAge(_) => {}
     }
 }

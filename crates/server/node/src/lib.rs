@@ -20,8 +20,8 @@ pub use admin::backups;
 pub use admin::capacity;
 pub use admin::cluster::{
     AcceptedLoss, AdminAnswer, Applied, BalanceReport, CancelRequest, ChangeKind, ChangeReport,
-    ClusterReport, CommitRequest, Liveness, MemberReport, MemberState, MoveReport, PlanReport, RaiseRequest,
-    RingPhase, RingReport, TransferReport,
+    ClusterReport, CommitRequest, ForcedStart, Liveness, MemberReport, MemberState, MoveReport, PlanReport,
+    RaiseRequest, RingPhase, RingReport, TransferReport,
 };
 pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};

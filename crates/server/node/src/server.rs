@@ -20,6 +20,7 @@ pub(crate) use admin::OperatorOp;
 use bytes::Bytes;
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{ListingError, Query};
+use cartwheel_core::membership::NotReadyReason;
 use cartwheel_core::time::Instant;
 use cartwheel_core::{Boot, Event, Input, Output};
 pub(crate) use cartwheel_driver::{ClientCall, ListingCall, ListingPart};
@@ -50,6 +51,8 @@ pub(crate) struct Observers {
     counters: CounterHistory,
     events: EventLog,
     hint_log: HintLog,
+    /// What the log last said that the node waits for.
+    logged_wait: Option<NotReadyReason>,
     pub flight: Flight,
     slow: SlowRequests,
     pub hot_keys: HotKeys,
@@ -88,6 +91,7 @@ impl Observers {
             counters: CounterHistory::new(Arc::clone(&settings.storage_failures)),
             events: EventLog::new(settings.core.node),
             hint_log: HintLog::default(),
+            logged_wait: None,
             flight: Flight::begin(
                 settings,
                 boot.clone(),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
+use cartwheel_core::version::Siblings;
 
 use super::Oracle;
 use super::evidence::destroyed_writes::HitKeys;
@@ -72,6 +73,10 @@ impl Oracle {
                 kept.join(&self.known.reaped_tombstones.shown_by(truth, key, held));
             }
 
+            if self.has_lost_a_delete(snapshot, key) {
+                kept = stored.clone();
+            }
+
             let reaped = kept.without(&stored);
             self.reaped_before_loss
                 .extend(reaped.filter_map(|place| truth.write_at(acked.latest, place)));
@@ -82,10 +87,11 @@ impl Oracle {
                 .filter_map(|place| truth.write_at(acked.latest, place));
             for write in missing {
                 // The fault is not to blame for a write that was already lost in an unjustified drop, unless
-                // it destroyed the winner in a single-value bucket.
+                // it destroyed the winner in a single-value bucket, or the successor of a spent tombstone.
                 let is_destroyed = match self.version_drops.replacement(write) {
                     Some((winner, _)) => {
-                        self.findings.one_value.contains(key) && !truth.is_among(winner, &kept)
+                        let is_spent = self.known.reaped_tombstones.is_optional(truth, key, write);
+                        (is_spent || self.findings.one_value.contains(key)) && !truth.is_among(winner, &kept)
                     }
                     None => true,
                 };
@@ -96,6 +102,19 @@ impl Oracle {
                 }
             }
         }
+    }
+
+    /// Returns whether a copy has a deleted version of `key`, and the write that replaced its tombstone is on none.
+    fn has_lost_a_delete(&self, snapshot: &ClusterSnapshot<'_>, key: &Key) -> bool {
+        let (truth, deletes) = (snapshot.truth, &self.known.reaped_tombstones);
+        let copies = Vec::from_iter(snapshot.readable_copies(key));
+        copies.iter().flat_map(|held| held.versions()).any(|version| {
+            let is_deleted =
+                |write| deletes.is_optional(truth, key, write) && !deletes.is_reaped(truth, key, write);
+            let is_replaced =
+                |held: &&Siblings| has_seen(held, version.dot) && !held.versions().contains(version);
+            truth.of_version(version).is_some_and(is_deleted) && !copies.iter().any(is_replaced)
+        })
     }
 
     pub fn first_loss_ns(&self) -> Option<u64> {

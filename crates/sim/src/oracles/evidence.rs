@@ -14,7 +14,6 @@ pub mod request_samples;
 mod service;
 pub(crate) mod settled_ring;
 pub(crate) mod stale_disks;
-pub(crate) mod unchecked_boots;
 pub(crate) mod version_drops;
 
 use self::losses::Losses;

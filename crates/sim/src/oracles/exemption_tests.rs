@@ -334,7 +334,6 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
             siblings: state.clone(),
             hint_home: None,
             fence: 0,
-            put_at: None,
             is_conditional: false,
         };
         let requests = &mut fixture.oracle.known.replica_requests;

@@ -5,8 +5,8 @@ use cartwheel_core::message::{ForwardMessage, Message, ReplicaError, ReplicaMess
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Input};
 
+use super::Oracle;
 use super::requests::quorum::ReplicaReply;
-use super::{Oracle, requested_needs};
 use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -30,15 +30,8 @@ impl Oracle {
         let may_lack_data = |node| self.known.losses.has_lost(node) || self.in_doubt.contains(node);
         self.staged_changes
             .on_input(snapshot, node, input, may_lack_data, &mut self.findings);
-        self.stale_disks
-            .on_input(node, snapshot.process(node).starts, self.settled_ring.n(), input);
         self.stale_disks.note_gossip(snapshot, node, input);
-        self.stale_disks.note_write(snapshot, node, input);
-        if let Input::Client(request) = input
-            && is_write_with_w1(snapshot, node, request)
-        {
-            self.stale_disks.boots.on_write_with_w1();
-        }
+        self.check_restored_disk(snapshot, node);
 
         match input {
             Input::Clock(_) | Input::BackgroundLimits(_) => {
@@ -69,6 +62,9 @@ impl Oracle {
                     .on_request(snapshot, node, request, &self.recovery, &mut self.findings);
             }
             Input::Admin(request) => {
+                if request.op == AdminOp::ForceStart {
+                    self.on_forced_start(snapshot, node);
+                }
                 self.operator_acts.on_request(snapshot, node, request);
                 self.settings.on_request(snapshot, node, request);
                 self.facts.service.on_admin_request();
@@ -195,13 +191,4 @@ impl Oracle {
         self.quorums
             .on_replica_reply(node, from, read.at_ns, &read.key, reply);
     }
-}
-
-fn is_write_with_w1(snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) -> bool {
-    if matches!(request.op, ClientOp::Get(_)) {
-        return false;
-    }
-    let status = snapshot.status(node);
-    let needs = status.and_then(|status| requested_needs(&status, &request.key, &request.op));
-    needs.is_some_and(|needs| needs.total <= 1)
 }

@@ -2,26 +2,69 @@
 //!
 //! For example, n1 is restored from a snapshot with a value that was later deleted, and whose tombstone was
 //! reaped. Normally n1 must not bring the value back. But if the key's other homes have lost their disks too, the
-//! snapshot may have the last copy of other writes. Then n1 may pass its data on, and the value is excused.
+//! snapshot may have the last copy of other writes. An operator may then let n1 pass its data on, and the value is
+//! excused. A damaged store needs no operator.
 //!
 //! What a node does only decides when to ask. The answer depends on the injected faults.
 
-use cartwheel_core::Key;
+use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::version::{Actor, Siblings, Value, Version};
+use cartwheel_core::{Key, Status};
 
 use super::Oracle;
-use super::evidence::stale_disks::DiskState;
+use super::findings::found;
+use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
 use crate::workload::changes::has_seen;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
+    /// Checks that a node does not start to serve from a snapshot with a reaped value, unless it cannot know.
+    pub(super) fn check_restored_disk(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if !self.stale_disks.unused.contains(&node)
+            || !snapshot.status(node).is_some_and(|status| status.serves())
+        {
+            return;
+        }
+        self.stale_disks.unused.remove(&node);
+
+        let is_intact = |other: Status<'_>| other.serves() && !self.may_lack_data(other.node());
+        let can_know = snapshot.statuses().any(is_intact) && !self.may_be_misled(snapshot, node);
+        if !can_know || !replicates_fences(snapshot, node) || self.known.losses.is_damaged(node) {
+            return;
+        }
+
+        let truth = snapshot.truth;
+        for (key, state) in snapshot.disk(node).states() {
+            let is_reaped = |write: &WriteId| {
+                self.known.reaped_tombstones.is_reaped(truth, key, *write)
+                    && !truth.is_delete(*write)
+                    && !self.siblings.may_return(*write)
+            };
+            if state.is_found()
+                && let Some(write) = truth.of_siblings(state).find(is_reaped)
+            {
+                let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+                self.findings.add(Invariant::NoResurrect, facts, || {
+                    format!(
+                        "{node} serves from a snapshot with {write} of {key}, which was deleted and reaped"
+                    )
+                });
+            }
+        }
+    }
+
+    pub(super) fn on_forced_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        self.stale_disks.forced.insert(node);
+        // It may never learn that its disk is stale.
+        self.on_old_data_kept(snapshot, node);
+    }
+
     /// Called when `node` continues with a stale disk. What was reaped in the meantime may reappear from it,
     /// but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        if !self.stale_disks.contains(node) || !self.is_disk_needed(snapshot, node) {
+        if !self.may_revive_keys(node) || !self.is_disk_needed(snapshot, node) {
             return;
         }
         for key in snapshot.disk(node).keys() {
@@ -51,39 +94,32 @@ impl Oracle {
 
         // Without a proof that they have everything else, the members need the disk kept, not rescued.
         let lacks_homes = replicates_fences(snapshot, node) && self.is_disk_needed(snapshot, node);
-        let copy = self.stale_disks.unchecked_copy(node);
-        let is_replaced =
-            self.has_replacement(snapshot, node, key) && !copy.is_some_and(|copy| copy.has_restart);
-        let may_be_last_copy = (lacks_homes || has_one_home(snapshot, key)) && !is_replaced;
-        if may_be_last_copy || self.may_be_imported(snapshot, node, key) {
+        let may_be_last_copy = (lacks_homes || has_one_home(snapshot, key))
+            && self.may_revive_keys(node)
+            && !self.has_replacement(snapshot, node, key);
+        // A new version can include old content, or have old siblings that must go with it.
+        let is_rewritten = self.stale_disks.has_rewritten(node, key) && self.may_be_misled(snapshot, node);
+        if may_be_last_copy || is_rewritten {
             self.excuse_record(snapshot, node, key);
-            return;
         }
+    }
 
-        // Writes with W > 1 matter only to a former member, whose peers may have left too.
-        let is_gone = snapshot.statuses().any(|status| status.cluster().is_gone(node));
-        let first_boot = match copy {
-            Some(copy) if is_gone => Some(copy.first_boot),
-            Some(copy) => copy.first_boot_with_w1,
-            None => None,
-        };
-        if let Some(first_boot) = first_boot {
-            let is_rescued = |actor: Actor| actor.node == node && actor.boot >= first_boot;
-            let has_gap = has_gap_without_others(snapshot.disk(node).read(key), is_rescued);
-            self.excuse_versions(snapshot, node, key, |actor| has_gap || is_rescued(actor));
-        }
+    fn may_revive_keys(&self, node: NodeId) -> bool {
+        let has_leave = self.stale_disks.forced.contains(&node) || self.known.losses.is_damaged(node);
+        has_leave && self.stale_disks.contains(node)
+    }
 
-        // An update of a data type includes the old content, unless a complete home shows that it was deleted.
-        let is_moving = snapshot
-            .statuses()
-            .any(|status| status.cluster().ring.phase().is_some());
-        let keeps_content = has_data_type(snapshot.disk(node).read(key)) && (!is_replaced || is_moving);
-        // A replica cannot tell such a version from a write on a new disk with a wrong clock, and rescues all later ones.
-        let is_widened = lacks_homes && self.stale_disks.with_namesakes_version.contains(&node);
-        if keeps_content || is_widened || first_boot.is_some() {
-            self.ledger
-                .on_old_data_kept(snapshot, node, |other| other == key, &mut self.findings);
-        }
+    /// Returns whether `node` may have served from a disk that is too old: a start was forced, its clock has jumped
+    /// or is coarse, or the members have changed since the disk was copied.
+    fn may_be_misled(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
+        let listed = snapshot.disk(node).cluster.as_ref();
+        let has_other_members =
+            |status: Status<'_>| listed.is_some_and(|listed| !listed.active().eq(status.cluster().active()));
+        let clock = &snapshot.process(node).clock;
+        !self.stale_disks.forced.is_empty()
+            || clock.jumped_us > 0
+            || clock.tick_us > 1
+            || snapshot.statuses().any(has_other_members)
     }
 
     /// Returns whether `node` has reason to think that it holds the last copy of a write.
@@ -110,33 +146,13 @@ impl Oracle {
         replicates_fences(snapshot, node) && !is_damaged_snapshot && snapshot.homes(key).iter().any(is_intact)
     }
 
-    /// Returns whether `node` may have imported `key` since its disk was copied. After a restart, it knows only the
-    /// keys of its imports, not the versions.
-    fn may_be_imported(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
-        let start = snapshot.process(node).starts;
-        let has_imported = |state| self.stale_disks.has_imported(node, key, start, state);
-        has_imported(DiskState::Stale)
-            || (self.stale_disks.unchecked_copy(node).is_some() && has_imported(DiskState::Current))
-    }
-
+    /// Allows the deleted writes of `key` on `node`'s stale disk to reappear, if their tombstones were reaped.
     fn excuse_record(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
-        self.excuse_versions(snapshot, node, key, |_| true);
         self.ledger
             .on_old_data_kept(snapshot, node, |other| other == key, &mut self.findings);
-    }
 
-    /// Allows the deleted writes of `key` on `node`'s stale disk to reappear, if their tombstones were reaped and
-    /// their actors satisfy `is_kept`.
-    fn excuse_versions(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
-        key: &Key,
-        is_kept: impl Fn(Actor) -> bool,
-    ) {
-        let versions = snapshot.disk(node).read(key).versions();
-        let kept = versions.iter().filter(|version| is_kept(version.dot.actor));
-        for version in kept.clone() {
+        let kept = snapshot.disk(node).read(key).versions();
+        for version in kept {
             let knows_it = |(other, held)| !self.stale_disks.contains(other) && has_seen(held, version.dot);
             if snapshot.copies(key).any(knows_it) {
                 continue;
@@ -152,7 +168,9 @@ impl Oracle {
         // In a single-value bucket, a tombstone also covers writes that its client had not seen.
         let keeps_one = self.findings.one_value.contains(key);
         let reaped = &self.known.reaped_tombstones;
-        let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
+        let writes = kept
+            .iter()
+            .filter_map(|version| snapshot.truth.of_version(version));
         self.siblings.revived.extend(writes.filter(|write| {
             reaped.is_optional(snapshot.truth, key, *write)
                 || (keeps_one && reaped.has_reaped_after(key, *write))
@@ -166,26 +184,6 @@ fn replicates_fences(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
     config.tombstone_retention.is_some() && config.repair.anti_entropy
 }
 
-fn has_data_type(state: &Siblings) -> bool {
-    let mut versions = state.versions().iter();
-    versions.any(|version| matches!(version.value, Value::DataType(_)))
-}
-
-/// Returns whether a rescued version of `state` cannot be sent without its siblings, because only they account
-/// for an earlier write of its actor.
-fn has_gap_without_others(state: &Siblings, is_rescued: impl Fn(Actor) -> bool) -> bool {
-    let (rescued, others): (Vec<&Version>, Vec<&Version>) = state
-        .versions()
-        .iter()
-        .partition(|version| is_rescued(version.dot.actor));
-
-    let mut replaced = others.iter().flat_map(|version| version.past.entries());
-    replaced.any(|dot| {
-        rescued.iter().any(|version| version.dot.actor == dot.actor)
-            && !rescued.iter().any(|version| version.past.contains(*dot))
-    })
-}
-
 /// Returns whether an operator has set `n_val = 1` for `key`. The cluster's N does not count, because a stale
 /// node may believe that it is still 1.
 fn has_one_home(snapshot: &ClusterSnapshot<'_>, key: &Key) -> bool {
@@ -193,22 +191,4 @@ fn has_one_home(snapshot: &ClusterSnapshot<'_>, key: &Key) -> bool {
         let of_bucket = cluster.props_of(&Bucket::of(key)).n_val;
         of_bucket.or_else(|| cluster.props_of_type(key.bucket_type())?.n_val) == Some(1)
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use cartwheel_core::version::Dot;
-
-    use super::*;
-    use crate::oracles::test_history::{dot, siblings, version};
-
-    #[test]
-    fn a_peers_version_is_excused_only_if_a_rescued_one_has_not_seen_what_it_replaced() {
-        let has_gap = |past: &[Dot]| {
-            let state = siblings(&[version(dot(1, 2), past, 3), version(dot(2, 1), &[dot(1, 1)], 2)]);
-            has_gap_without_others(&state, |actor| actor.node == NodeId(1))
-        };
-        assert!(has_gap(&[]));
-        assert!(!has_gap(&[dot(1, 1)]));
-    }
 }

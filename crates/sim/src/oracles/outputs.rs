@@ -8,10 +8,11 @@ use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaError, ReplicaMessage};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageOp;
-use cartwheel_core::{Answer, ClientError, ClientReply, Event, InvalidRequest, Key, Output};
+use cartwheel_core::{Answer, ClientError, ClientReply, Event, InvalidRequest, Key, Output, Update};
 
 use super::Oracle;
 use super::findings::found;
+use super::repair::at_rest::is_renewal;
 use super::requests::durable::{self, Claim};
 use super::requests::quorum::needs::QuorumNeeds;
 use super::requests::quorum::{self, PendingPut};
@@ -26,7 +27,9 @@ impl Oracle {
         self.facts.on_output(snapshot, node, output);
         let node = node.id();
         self.watch_output(snapshot, node, output);
-        self.rest.on_output(snapshot.at_ns, node, output);
+        if !is_renewal(snapshot, node, output) {
+            self.rest.on_output(snapshot.at_ns, node, output);
+        }
         self.quorums.end_waits(snapshot, node);
         self.saved_state
             .on_output(snapshot, node, output, &mut self.findings);
@@ -44,6 +47,9 @@ impl Oracle {
             Output::Storage(request) => match &request.op {
                 StorageOp::Apply { key, update } => {
                     self.findings.one_value.on_use(snapshot, node, key);
+                    if matches!(update, Update::Coordinate { .. } | Update::Merge { .. }) {
+                        self.stale_disks.on_write(node, key);
+                    }
                     if let Some(write) = update.write() {
                         let request = snapshot.truth.own_request_of(write.request, &write.value);
                         let attempt = write.context.0.attempt_of(write.request);

@@ -82,11 +82,7 @@ impl Oracle {
                 self.on_hint_delivered(snapshot, removal, *home, *delivered, *settled);
             }
             Update::Drop { .. } => self.on_drop(snapshot, self.removal(snapshot, node, key, before)),
-            Update::AddHint { .. }
-            | Update::Redirect { .. }
-            | Update::Confirm
-            | Update::DeleteReaped(_)
-            | Update::CheckAge(_) => {}
+            Update::AddHint { .. } | Update::Redirect { .. } | Update::Confirm | Update::CheckAge(_) => {}
             Update::Expire { .. } => self.version_drops.record(truth, at_ns, node, before, &[], after),
         }
 

@@ -128,6 +128,7 @@ impl Simulator<'_> {
         let timeout = process.node.as_ref().and_then(Node::next_timeout);
         if timeout.is_some_and(|timeout| timeout <= now) {
             self.handle(node, Input::Timeout);
+            self.force_start_if_stuck(node);
         } else {
             self.nodes.schedule_timer(&mut self.queue, node);
         }

@@ -1,6 +1,7 @@
 //! Simulated operators, who change the membership, N and properties. They retry each step until it succeeds.
 
 mod administrators;
+mod forced_starts;
 mod membership;
 mod plans;
 pub(crate) mod settings;

@@ -179,6 +179,9 @@ pub enum Counter {
     AimedFaults,
     /// A store refused an update, because the record would have exceeded a limit.
     RecordsTooLarge,
+    /// An operator forced the start of a node that had the last copy of some keys on a stale disk, or that waited for a
+    /// dead member.
+    ForcedStarts,
     /// A node kept the data on a stale or damaged disk, because too few other nodes had all of theirs.
     OldDataKept,
     /// Damage had uncovered a deleted value, and the store's repair removed it again.

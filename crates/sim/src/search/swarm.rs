@@ -143,7 +143,7 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
     pressure::draw_short_queues(&mut streams.of_swarm_subject(36), &mut scenario);
     old_copies::draw_forgetting(&mut streams.of_swarm_subject(37), &mut scenario);
     draw_if_valid(
-        old_copies::draw_beside_complete_copy,
+        old_copies::draw_old_snapshots,
         streams.of_swarm_subject(133),
         &mut scenario,
     );

@@ -170,7 +170,6 @@ fn action(update: &Update, truth: &Truth) -> String {
             WriteContent::Value(Value::DataType(value)) => format!("coordinates {}", datatype::value(value)),
             WriteContent::Changed(mutation) => format!("coordinates {}", datatype::change(&mutation.op)),
         },
-        Update::DeleteReaped(_) => "deletes any content that the cluster has reaped".into(),
         Update::Stamp { .. } => "timestamps the tombstone".into(),
         Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
         Update::AddHint { home } => format!("stores a hint for {home}"),

@@ -195,7 +195,7 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
     let kind = match update {
         Update::Coordinate { .. } => UpdateKind::Coordinate,
         Update::Stamp { .. } => UpdateKind::Stamp,
-        Update::Merge { .. } | Update::DeleteReaped(_) => UpdateKind::Merge,
+        Update::Merge { .. } => UpdateKind::Merge,
         Update::AddHint { .. } => UpdateKind::StoreHint,
         Update::Redirect { .. } => UpdateKind::RedirectHint,
         Update::Expire { .. } => UpdateKind::Expire,

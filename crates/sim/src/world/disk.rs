@@ -77,6 +77,8 @@ pub struct Disk {
     pub has_lied: bool,
     /// Whether this is a stale copy that a fault swapped in, and that the node has not reported yet.
     pub is_unnoticed_copy: bool,
+    /// When a fault last put this disk in the place of its original.
+    pub restored_ns: Option<u64>,
     pub limits: Limits,
     /// The last saved cluster state. It is a small separate file, written and synced atomically.
     pub cluster: Option<Arc<Cluster>>,
@@ -130,6 +132,7 @@ impl Disk {
             is_sound: true,
             has_lied: false,
             is_unnoticed_copy: false,
+            restored_ns: None,
             limits: Limits::of(&DiskSpec::default(), cartwheel_core::Limits::DEFAULT),
             cluster: None,
         }

@@ -3,8 +3,8 @@
 use cartwheel_cli::output::{counted, quoted};
 use cartwheel_cli::table::Table;
 use cartwheel_node::{
-    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, PlanReport, ReloadReport, Report, RingPhase,
-    RingReport, TransferReport, notes,
+    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, ForcedStart, PlanReport, ReloadReport, Report,
+    RingPhase, RingReport, TransferReport, notes,
 };
 use console::{Alignment, measure_text_width, pad_str};
 
@@ -237,6 +237,29 @@ fn owner_cell(ring: &RingReport, partition: usize) -> String {
     match &ring.next_owners {
         Some(next) if next[partition] != *owner => format!("{owner}->{}", next[partition]),
         _ => owner.clone(),
+    }
+}
+
+pub fn forced_start(
+    ForcedStart {
+        node,
+        without,
+        is_stale,
+    }: &ForcedStart,
+) -> String {
+    let without = without.join(", ");
+    if !is_stale {
+        format!(
+            "{node} goes on without {without}. If its data is an old copy, keys that were deleted since are readable \
+             again until one of those returns, and for good if none does or the key is written meanwhile"
+        )
+    } else if without.is_empty() {
+        format!("{node} goes on with its old copy. Keys that were deleted since it was made can return")
+    } else {
+        format!(
+            "{node} goes on without {without}. Keys that were deleted since its old copy was made can return, \
+             except where a running home has complete data"
+        )
     }
 }
 

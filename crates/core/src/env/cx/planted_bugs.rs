@@ -34,7 +34,6 @@ pub(super) fn unfenced_write(op: OpId, key: Key, siblings: Siblings) -> Message 
         siblings,
         hint_home: None,
         fence: UNFENCED,
-        put_at: None,
         is_conditional: false,
     })
 }

@@ -1,11 +1,11 @@
 //! Finds the boot at which a copy of a disk diverged from its original. This module has no side effects.
 //!
-//! A node on a stale copy trusts the members that the copy lists. If the cluster has different members by
+//! A node on a stale copy waits only for the members that the copy lists. If the cluster has different members by
 //! now, their answers prove nothing, and a node that was alone has nobody to ask at all. It then acknowledges
 //! writes without suspecting anything. Later, it cannot distinguish them from the writes that the original
 //! had too, which may have been deleted since.
 //!
-//! So each store logs its boots in the cluster state. Any boot that the current members do not list ran on
+//! So each store logs its confirmed boots in the cluster state. Any boot that the current members do not list ran on
 //! the copy.
 //!
 //! A node that runs alone also reaps alone, so a copy is dated by the fence at the start of its first
@@ -14,14 +14,14 @@
 //! of the deletes that it has reaped. Its fences are no evidence against other nodes' disks.
 
 use crate::env::cx::Env;
-use crate::io::config::Boot;
-use crate::model::id::NodeId;
+use crate::model::id::{NodeId, StoreId};
 use crate::model::membership::boots::{BootLog, LoggedBoot};
 use crate::model::membership::{Cluster, Register};
 
 /// The maximum length of a log. Older boots are dropped.
-const BOOTS_MAX: usize = 64;
-/// A store starts no log in a larger cluster, where too many members would have to be rolled back together.
+pub(super) const BOOTS_MAX: usize = 64;
+/// In a larger cluster, too many members would have to be rolled back together. Logs are shorter there, and only a
+/// store that has served unconfirmed starts one.
 const MEMBERS_MAX: usize = 8;
 /// The count of a log is at least this times the ring's epoch. So the log that a copy continues under an old
 /// ring never replaces that of the original, however often the copy is started.
@@ -39,7 +39,7 @@ pub(super) struct Fork {
 /// Whether any of the other members that a copy lists are still members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PeersOfCopy {
-    /// While one of them was silent, the copy has recorded its [unreplicated writes](super::unreplicated).
+    /// No boot on the copy was confirmed while one of them was silent.
     SomeRemain,
     /// The copy had no reason to doubt its disk, so every ambiguous boot counts as new.
     NoneRemain,
@@ -50,7 +50,7 @@ impl BootLog {
         self.0.merge(&other.0);
     }
 
-    fn boots(&self) -> &[LoggedBoot] {
+    pub(super) fn boots(&self) -> &[LoggedBoot] {
         &self.0.value
     }
 
@@ -83,41 +83,32 @@ impl BootLog {
 }
 
 impl Cluster {
-    /// Records that the member `node` serves in `boot` under the current ring.
-    pub(crate) fn log_boot(&mut self, node: NodeId, boot: &Boot) {
+    pub(crate) fn logs_all_boots_of(&self, store: StoreId) -> bool {
+        self.members.roster().active.len() <= MEMBERS_MAX || !self.boot_log(store).boots().is_empty()
+    }
+
+    /// Adds the `new` boots to the log of the member's `store`, and marks it as continued under the current ring.
+    pub(crate) fn log_boots(&mut self, node: NodeId, store: StoreId, new: &[LoggedBoot]) {
         let BootLog(Register {
             count,
             value: mut boots,
             ..
-        }) = self.boot_log(boot.store);
-        if !self.is_active(node) || (boots.is_empty() && self.active().count() > MEMBERS_MAX) {
-            return;
-        }
-
-        // A boot that is already logged only needs a higher count after a ring change.
+        }) = self.boot_log(store);
         let count_min = self.ring.epoch().0.saturating_mul(COUNTS_PER_EPOCH);
-        let is_logged = boots
-            .iter()
-            .any(|logged| (logged.number, logged.nonce) == (boot.number, boot.nonce()));
-        if is_logged && count >= count_min {
+        if !self.is_active(node) || (new.is_empty() && (count >= count_min || boots.is_empty())) {
             return;
         }
 
-        if !is_logged {
-            boots.push(LoggedBoot {
-                number: boot.number,
-                nonce: boot.nonce(),
-                fence: self.fence,
-            });
-        }
-        boots.drain(..boots.len().saturating_sub(BOOTS_MAX));
+        boots.extend(new);
+        let boots_max = (BOOTS_MAX * MEMBERS_MAX / self.members.roster().active.len()).clamp(1, BOOTS_MAX);
+        boots.drain(..boots.len().saturating_sub(boots_max));
 
         let log = BootLog(Register {
             count: count.saturating_add(1).max(count_min),
             by: node,
             value: boots,
         });
-        self.set_boot_log(boot.store, &log);
+        self.set_boot_log(store, &log);
     }
 }
 
@@ -141,7 +132,6 @@ mod tests {
     use core::ops::RangeInclusive;
 
     use super::*;
-    use crate::model::id::StoreId;
     use crate::model::ring::Ring;
 
     const N1: NodeId = NodeId(1);
@@ -154,16 +144,12 @@ mod tests {
     fn after_boots(cluster: &Cluster, numbers: RangeInclusive<u64>, machine: u8) -> Cluster {
         let mut cluster = cluster.clone();
         for number in numbers {
-            let seed = [machine; 32];
-            let boot = Boot {
-                store: STORE,
+            let boot = LoggedBoot {
                 number,
-                continuous_since: number,
-                hint_totals: alloc::vec::Vec::new(),
-                cluster: None,
-                seed,
+                nonce: machine.into(),
+                fence: 0,
             };
-            cluster.log_boot(N1, &boot);
+            cluster.log_boots(N1, STORE, &[boot]);
         }
         cluster
     }
@@ -180,8 +166,8 @@ mod tests {
             let copy = after_boots(&at_copy, shared + 1..=shared + of_copy, 2);
             let mut original = after_boots(&at_copy, shared + 1..=shared + of_original, 1);
             original.ring = original.ring.moving_to([NodeId(2); 8].into());
-            let last = shared + of_original;
-            let mut merged = after_boots(&original, last..=last, 1);
+            let mut merged = original;
+            merged.log_boots(N1, STORE, &[]);
             merged.merge(&copy);
             let fork = copy.boot_log(STORE).fork_from(&merged.boot_log(STORE), PeersOfCopy::NoneRemain);
             fork == Some(Fork { first_boot: shared + 1, fence: (of_copy > 0).then_some(0) })

@@ -35,7 +35,7 @@ impl Startup {
 
     /// Returns whether this boot continues even if a copy of its disk was started later.
     pub fn outranks_copies(&self, env: &Env) -> bool {
-        (self.is_serving() && self.is_confirmed(env)) || self.keeps_stale_data()
+        (self.has_served && self.stage != Stage::Stale && self.has_majority(env)) || self.keeps_stale_data()
     }
 
     /// Adopts the number of a later boot of this store that the members know, so that they accept both.
@@ -53,37 +53,24 @@ impl Startup {
         true
     }
 
-    /// Returns whether this node was removed without knowing it, and has acknowledged writes since. It must
-    /// pass those on.
+    /// Returns whether this node was removed without knowing it, and may have acknowledged writes since. It
+    /// must pass those on.
     pub fn has_stranded_writes(&self, env: &Env, theirs: &Cluster) -> bool {
         let was_removed_unawares = theirs.is_gone(env.config.node) && env.cluster.is_active(env.config.node);
         if !was_removed_unawares {
             return false;
         }
-        if self.unreplicated.to_save().boots.is_some() {
-            return true;
-        }
 
-        // On a new disk, the node has learned the ring from peers that may have been stale themselves.
-        let has_new_disk = env.boot.cluster.is_none()
-            && theirs
-                .members
-                .get(&env.config.node)
-                .is_some_and(|own| own.boots.keys().any(|store| *store != env.boot.store));
-        if has_new_disk && self.has_unreplicated_writes() {
-            return true;
-        }
-
-        // A fork has a fence if this disk has served in a boot that the members do not know.
         let fork = find_fork(env, theirs, &theirs.boot_log(env.boot.store));
-        fork.is_some_and(|fork| fork.fence.is_some())
+        let has_unknown_boot = fork.is_some_and(|fork| fork.fence.is_some());
+        has_unknown_boot || self.first_unconfirmed_boot(env, theirs).is_some()
     }
 
     /// Returns whether the cluster has relied on this node having saved something that its disk lacks: a
     /// ring, or the fence of a reaping. A node that was still joining may not have been asked for the fence.
     pub fn has_forgotten_saved_state(&self, env: &Env, theirs: &Cluster, saved_ring: RingVersion) -> bool {
         let Some(saved) = &env.boot.cluster else {
-            return self.has_recovered_from_stale_peers(env, theirs);
+            return self.has_missed_reaping_on_new_disk(env, theirs);
         };
         let Some(own) = theirs.members.get(&env.config.node) else {
             return false;
@@ -110,11 +97,12 @@ impl Startup {
         has_forgotten || predates_leave
     }
 
-    /// Returns whether this node has replaced a lost disk while it knew only peers that had missed a reaping. It may
-    /// have fetched deleted values from them.
-    fn has_recovered_from_stale_peers(&self, env: &Env, theirs: &Cluster) -> bool {
+    /// Returns whether the cluster has reaped without this boot, which began on a new disk. It may have fetched
+    /// deleted values from stale peers, or have been resumed from a snapshot.
+    fn has_missed_reaping_on_new_disk(&self, env: &Env, theirs: &Cluster) -> bool {
         let fence = env.cluster.fence;
-        self.unreplicated.doubt.is_some()
+        self.has_served
+            && env.cluster.is_active(env.config.node)
             && self.data == LocalData::NoConclusion
             && theirs.is_active(env.config.node)
             && theirs.fence_saved_by_all() > fence

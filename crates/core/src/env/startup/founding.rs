@@ -16,16 +16,23 @@ use crate::model::time::Instant;
 
 impl Startup {
     pub(super) fn may_bootstrap(&self, env: &Env, now: Instant) -> bool {
-        may_bootstrap(&env.config, &env.cluster, now.since(self.quiet_since))
+        // A node that has learned of a lost disk may have its state from a peer whose own is too old.
+        let is_state_trusted = !env.cluster.is_lost(env.config.node) || self.is_safe();
+        is_state_trusted && may_bootstrap(&env.config, &env.cluster, now.since(self.quiet_since))
     }
 
-    /// Postpones the bootstrap if `message` shows that an unknown node treats this one as a member. Joining
-    /// nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
+    /// Returns whether members that this node does not know have had time to contact it.
+    pub(super) fn has_listened(&self, env: &Env, now: Instant) -> bool {
+        now.since(self.quiet_since) >= env.config.founding_wait
+    }
+
+    /// Postpones the start if `message` shows that an unknown node treats this one as a member. Joining nodes
+    /// send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
     pub fn detect_former_peer(&mut self, env: &Env, now: Instant, from: NodeId, message: &Message) -> bool {
         let is_former_peer = !self.is_serving()
-            && is_empty_founder(env)
+            && (is_empty_founder(env) || self.is_waiting(env))
             && !matches!(message, Message::Membership(_))
-            && !env.cluster.members.contains_key(&from);
+            && !self.latest_cluster(env).members.contains_key(&from);
         if is_former_peer {
             self.quiet_since = now;
         }
@@ -34,7 +41,7 @@ impl Startup {
 }
 
 /// Returns whether this node has started without a cluster state, and its configuration lists it.
-pub(crate) fn is_empty_founder(env: &Env) -> bool {
+fn is_empty_founder(env: &Env) -> bool {
     env.boot.cluster.is_none() && env.config.founders.contains(&env.config.node)
 }
 

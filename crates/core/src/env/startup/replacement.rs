@@ -2,35 +2,43 @@
 //!
 //! Suppose that n1 and n2 start on old snapshots, which have a key that n3 lacks. Either it was deleted and reaped,
 //! or n3 was down when it was written. A [copy round](crate::model::membership::copy_round) since the snapshots rules
-//! out the second. Then n3 lacks only what n1 and n2 have accepted since their start, and they rescue that.
+//! out the second. Then n3 lacks nothing.
 //!
 //! In a larger cluster, some partitions may have no complete home. Those are rescued whole.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+use alloc::collections::BTreeSet;
 
 use super::verdict::OtherMembers;
 use super::{LocalData, Startup};
 use crate::env::cx::Env;
 use crate::model::id::NodeId;
-use crate::model::membership::Feature;
 use crate::model::ring::Partition;
-use crate::model::time::{Instant, WallTime};
+use crate::model::time::Instant;
 
 /// What the other members have in place of a stale disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Replacement {
-    /// The homes that have every write from before the disk was copied, for each partition that has any.
-    pub complete: BTreeMap<Partition, Vec<NodeId>>,
+    /// The partitions with a home that has every write from before the disk was copied.
+    pub complete: BTreeSet<Partition>,
     /// Whether other members lack data, so that this disk may have the last copy of the remaining partitions.
     pub is_rest_needed: bool,
-    /// The first boot that may have accepted writes on the copy.
-    pub first_boot: u64,
-    /// Versions with this or a later timestamp may have been accepted on the copy, and their coordinators may have
-    /// lost or handed off their own. `None` if this node has not served in doubt.
-    pub written_since: Option<WallTime>,
     /// Set for a damaged store, which is no copy from one moment. The homes only have its records with lower fences.
     pub covered_fence: Option<u64>,
+}
+
+impl Replacement {
+    /// Returns whether each partition of which the disk may have records has a complete home.
+    pub(super) fn covers_disk(&self, env: &Env) -> bool {
+        let own = &env.cluster;
+        let has_hints = env.hint_totals.homes().next().is_some();
+        (0..own.ring.partitions()).map(Partition).all(|partition| {
+            let may_have_records = has_hints
+                || own
+                    .ring
+                    .is_home_of(env.config.node, partition, own.homes_per_key());
+            self.complete.contains(&partition) || !may_have_records
+        })
+    }
 }
 
 impl Startup {
@@ -40,30 +48,27 @@ impl Startup {
             return None;
         }
         let members = self.complete_members(env, now)?;
-        // If every member that the disk lists was stale too, the node has had no reason to save a doubt.
-        if !members.iter().any(|node| env.cluster.is_active(*node)) {
+        if members.is_empty() {
             return None;
         }
 
         let mut homes = self.latest_cluster(env).complete_homes();
-        homes.retain(|_, homes| {
-            homes.retain(|home| members.contains(home));
-            !homes.is_empty()
-        });
+        homes.retain(|_, homes| homes.iter().any(|home| members.contains(home)));
 
-        let doubt = self.unreplicated.doubt;
         Some(Replacement {
-            complete: homes,
+            complete: homes.into_keys().collect(),
             is_rest_needed: self.stale.needed_since.is_some(),
-            first_boot: doubt.map_or(env.boot.number, |doubt| doubt.first_boot),
-            written_since: doubt.map(|doubt| doubt.written_since),
             covered_fence: self.is_damaged().then(|| self.covered_fence(env)),
         })
     }
 
     pub(super) fn others_while_some_lack_data(&self, env: &Env, now: Instant) -> OtherMembers {
-        if self.replacement(env, now).is_some() {
-            OtherMembers::CanReplaceDisk
+        if let Some(replacement) = self.replacement(env, now) {
+            if replacement.covers_disk(env) {
+                OtherMembers::CanReplaceDisk
+            } else {
+                OtherMembers::CanReplacePart
+            }
         } else if self.is_replaceable(env, now) && self.complete_members(env, now).is_none() {
             OtherMembers::Undecided
         } else {
@@ -71,8 +76,7 @@ impl Startup {
         }
     }
 
-    /// Returns whether the homes have received all that was on the disk up to some moment, and this node can tell
-    /// what it has accepted since.
+    /// Returns whether the homes have received all that was on the disk up to some moment.
     fn is_replaceable(&self, env: &Env, now: Instant) -> bool {
         let latest = self.latest_cluster(env);
         let is_covered = if self.is_damaged() {
@@ -86,7 +90,12 @@ impl Startup {
             && env.config.tombstone_retention.is_some()
             && self.can_serve_again(env, now)
             && latest.homes_per_get() > 1
-            && env.cluster.has_feature(Feature::ReplicatedFences)
+    }
+
+    /// Returns the fence below which every record on this disk has reached its homes, or was superseded first.
+    fn covered_fence(&self, env: &Env) -> u64 {
+        let own = env.boot.cluster.as_ref().map_or(0, |saved| saved.fence);
+        own.min(self.latest_cluster(env).replicated_fence())
     }
 
     fn is_damaged(&self) -> bool {

@@ -1,26 +1,19 @@
 //! Decides which writes a node must *rescue* (send to other nodes) before it gives up a stale disk.
 //!
-//! A node that starts on an old copy of its disk can acknowledge writes before it learns of that. With W = 1
-//! it may have their only replica, so it cannot just discard the disk. Nor can it send everything: an old
-//! value may have been deleted since, and would come back if the cluster has reaped (removed) its tombstone.
+//! Usually there are none, because a node does not serve from a disk that may be too old. It does if its clock is
+//! wrong, if an operator forces it, if it has left the cluster, or if all members that the disk lists are as old. It
+//! may then have the only copy of a write. But it cannot send everything: an old value may have been deleted since,
+//! and would come back if the cluster has reaped (removed) its tombstone.
 //!
-//! The rule is to send the writes that were made after the disk was copied. The dot of each write, which is
-//! its vector clock entry, contains the *boot*: the number of the start after which it was made. So the node
-//! only has to find the first boot to rescue. That is the earlier of:
-//!
-//! - the first boot with [unreplicated writes](super::unreplicated), and
-//! - the first boot that the [members do not know](super::boot_log), if they have changed since the copy.
+//! So it sends the writes that were made after the disk was copied. The dot of each write, which is its vector clock
+//! entry, contains the *boot*: the number of the start after which it was made. The first boot to rescue is the first
+//! that the members have [not logged](super::boot_log).
 //!
 //! For example, a node stores `a` in boot 4, and its disk is backed up. The cluster deletes `a`, and reaps
-//! the tombstone. The backup is restored, and in boot 5 the node acknowledges `b` with W = 1 while its peers
-//! are unreachable. When they return, it sends `b`, but not `a`.
+//! the tombstone. The backup is restored, and in boot 5 the node is forced to start, and acknowledges `b` with W = 1.
+//! When its peers return, it sends `b`, but not `a`.
 //!
-//! The node cannot always tell. If a majority knew the boots with unreplicated writes, those may have run on
-//! the original disk, and their writes may have been deleted since. So if the cluster may also have reaped
-//! tombstones without this disk, only their records that still have hints are sent.
-//!
-//! Damaged stores, imports, buckets with a single replica, and clusters in which other members lack data too have
-//! their own rules: see [`RescueOrder`].
+//! Damaged stores and machines that were resumed with their memory have no such boot: see [`RescueOrder`].
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -31,28 +24,13 @@ use crate::env::startup::{LocalData, Stage, Startup};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
-use crate::model::membership::boots::{Doubt, Imports};
 use crate::model::membership::{Cluster, Feature};
-use crate::model::time::{Now, WallTime};
+use crate::model::time::{Instant, Now, WallTime};
 
 /// Which writes to rescue, and where to send them.
 #[derive(Debug)]
 pub(crate) struct RescueOrder {
-    /// The writes of this boot and all later ones were made after the disk was copied.
-    pub first_boot: Option<u64>,
-    /// The same for records with hints. It can be an earlier boot, whose other writes may have been deleted
-    /// and reaped.
-    pub first_hinted_boot: Option<u64>,
-    /// Tells the versions of those boots from those of the original's boots with the same numbers.
-    pub doubt: Option<Doubt>,
-    /// Whether some bucket has a single home, so that its records must be rescued unless they have a `replacement`.
-    pub has_single_homes: bool,
-    /// Set if the disk may have more than its own writes that others lack, and complete copies narrow that down.
-    pub replacement: Option<Replacement>,
-    /// Like `replacement`, but also set if the other members need only this disk's own writes.
-    pub complete_copies: Option<Replacement>,
-    /// The imports whose dots this node has forgotten.
-    pub imports: Imports,
+    pub selection: Selection,
     /// A damaged store sends the records that its node has written at this time or later.
     pub written_since: Option<WallTime>,
     /// The cluster state as the peers know it.
@@ -61,10 +39,19 @@ pub(crate) struct RescueOrder {
     pub receivers: Vec<NodeId>,
 }
 
-/// The boots from which on writes are rescued, depending on whether their record has a hint.
-struct FirstBoots {
-    any_record: Option<u64>,
-    hinted_record: Option<u64>,
+/// The part of an order that a rescue must start over for, if it changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Selection {
+    /// The writes and imports of this boot and all later ones were made after the disk was copied.
+    pub first_boot: Option<u64>,
+    /// The records that were last written under this fence or a higher one may be on no complete home.
+    pub fence: Option<u64>,
+    /// Whether that holds for the records with hints.
+    pub has_new_hints: bool,
+    /// Whether some bucket has a single home, so that its records must be rescued unless they have a `replacement`.
+    pub has_single_homes: bool,
+    /// Set if the disk may have old records that others lack, and complete copies narrow that down.
+    pub replacement: Option<Replacement>,
 }
 
 impl Startup {
@@ -73,80 +60,87 @@ impl Startup {
             return None;
         }
         let cluster = Arc::clone(self.latest_cluster(env));
-        let is_member = !cluster.is_gone(env.config.node);
-        let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
-        let complete_copies = self.replacement(env, now.monotonic);
-        let replacement = complete_copies
-            .clone()
-            .filter(|replacement| replacement.is_rest_needed || has_single_homes);
-
-        let boots = self.first_boots(env, &cluster);
-        let on_copy = replacement.as_ref().map(|replacement| replacement.first_boot);
-        let first_boot = boots.any_record.into_iter().chain(on_copy).min();
-        let first_hinted_boot = boots.hinted_record.into_iter().chain(on_copy).min();
+        let selection = self.selection(env, now.monotonic);
 
         // A damaged store has another ID than the one in its dots, so it finds its writes by their age.
         let written_since = match self.data {
-            LocalData::Damaged { .. } if is_member => unreaped_since(env, now, &cluster),
+            LocalData::Damaged { .. } if !cluster.is_gone(env.config.node) => {
+                unreaped_since(env, now, &cluster)
+            }
             _ => None,
         };
 
-        if first_hinted_boot.is_none() && written_since.is_none() && !has_single_homes {
-            return None;
-        }
-
-        Some(RescueOrder {
-            first_boot,
-            first_hinted_boot,
-            doubt: self.unreplicated.doubt,
-            has_single_homes,
-            replacement,
-            complete_copies,
-            imports: self.unreplicated.earlier_imports.clone(),
+        let order = RescueOrder {
+            selection,
             written_since,
             receivers: self.serving_members(env, now.monotonic),
             cluster,
-        })
+        };
+        (order.needs_partitions() || order.selection.has_new_hints).then_some(order)
     }
 
-    fn first_boots(&self, env: &Env, latest: &Cluster) -> FirstBoots {
-        // Writes with W > 1 have other replicas. But if this node was removed, those may have been too.
-        let was_removed = latest.is_gone(env.config.node);
-        let unreplicated = self.unreplicated.boots;
-        let first_unreplicated = if was_removed {
-            unreplicated.map(|boots| boots.first)
-        } else {
-            unreplicated.and_then(|boots| boots.first_with_w1)
-        };
-        let first_unseen = self.fork(env).map(|fork| fork.first_boot);
-        let earliest = first_unreplicated.into_iter().chain(first_unseen).min();
+    fn selection(&self, env: &Env, now: Instant) -> Selection {
+        let latest = self.latest_cluster(env);
+        let has_single_homes = self.has_single_homes(env);
+        let replacement = self
+            .replacement(env, now)
+            .filter(|replacement| replacement.is_rest_needed || has_single_homes);
 
-        // Other nodes may have received the writes of a boot that they knew, and deleted and reaped them.
-        let may_be_reaped =
-            unreplicated.is_some_and(|boots| boots.were_heard) && latest.fence > env.cluster.fence;
-        FirstBoots {
-            any_record: if may_be_reaped { first_unseen } else { earliest },
-            hinted_record: earliest,
+        let first_unknown = self.fork(env).map(|fork| fork.first_boot);
+        let first_boot = first_unknown
+            .filter(|first| self.may_have_served_since(env, *first))
+            .into_iter()
+            .chain(self.first_unconfirmed_boot(env, latest))
+            .min();
+
+        // A boot that the members know has gone back in time, or has been displaced. It cannot tell when.
+        let is_resumed = self.has_served && first_boot.is_none();
+        let do_others_lack_data = self.stale.needed_since.is_some();
+        let fence = if is_resumed && do_others_lack_data && self.stale.was_serving {
+            Some(env.cluster.fence)
+        } else {
+            replacement.as_ref().and_then(|others| others.covered_fence)
+        };
+
+        Selection {
+            first_boot,
+            fence,
+            has_new_hints: is_resumed && (self.has_lone_writes || do_others_lack_data),
+            has_single_homes,
+            replacement: replacement
+                .filter(|others| fence.is_some() || has_single_homes || !others.covers_disk(env)),
         }
+    }
+
+    /// Returns the first boot that has not been confirmed, on this disk or on its original, if the node may have
+    /// served since.
+    pub(super) fn first_unconfirmed_boot(&self, env: &Env, theirs: &Cluster) -> Option<u64> {
+        let note = self.disk_note();
+        let log = theirs.boot_log(env.boot.store);
+        let logged = note.later_boots.iter().rfind(|boot| log.boots().contains(boot));
+        let first = logged.map_or(note.confirmed_boot, |boot| boot.number) + 1;
+        self.may_have_served_since(env, first).then_some(first)
+    }
+
+    fn may_have_served_since(&self, env: &Env, first_boot: u64) -> bool {
+        first_boot < env.boot.number || (first_boot == env.boot.number && self.has_served)
+    }
+
+    /// Returns whether this member has, or had, a bucket or bucket type with an `n_val` of 1.
+    pub(super) fn has_single_homes(&self, env: &Env) -> bool {
+        let latest = self.latest_cluster(env);
+        !latest.is_gone(env.config.node) && (has_single_homes(latest) || has_single_homes(&env.cluster))
     }
 }
 
 impl RescueOrder {
     /// Returns whether the rescue must also scan the records that have no hints.
     pub(crate) fn needs_partitions(&self) -> bool {
-        self.first_boot.is_some() || self.has_single_homes || self.written_since.is_some()
-    }
-
-    /// Returns the homes that have `key` unless it was reaped. While partitions move, a home may have handed it off.
-    pub(crate) fn complete_homes_of(&self, key: &Key) -> Vec<NodeId> {
-        let ring = &self.cluster.ring;
-        // A damaged store cannot tell its own new actors from reaped ones, because its ID has changed.
-        let is_usable = |copies: &&Replacement| ring.phase().is_none() && copies.covered_fence.is_none();
-        let copies = self.complete_copies.as_ref().filter(is_usable);
-        let homes = copies.and_then(|copies| copies.complete.get(&ring.partition(key.token())));
-        let mut homes = homes.cloned().unwrap_or_default();
-        homes.retain(|home| ring.is_home(*home, key.token(), self.cluster.homes_per_key()));
-        homes
+        let hints_only = Selection {
+            has_new_hints: self.selection.has_new_hints,
+            ..Selection::default()
+        };
+        self.selection != hints_only || self.written_since.is_some()
     }
 
     /// Returns the homes of `key` that are reachable, or else any one receiver, which then hands the record

@@ -8,6 +8,7 @@ use super::boot_log::{Fork, find_fork};
 use super::verdict::{Answers, Disk, Evidence, OtherMembers, Verdict};
 use super::{LocalData, Stage, Startup, last_known_boot};
 use crate::env::cx::Env;
+use crate::io::message::DiskCheck;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::membership::boots::BootLog;
@@ -31,7 +32,7 @@ const KEEP_DELAY_INTERVALS: u32 = 2;
 
 #[derive(Debug)]
 pub(super) struct Survey {
-    started_at: Instant,
+    pub started_at: Instant,
     answers: BTreeMap<NodeId, PeerAnswer>,
     /// The peers whose cluster state gives no reason to doubt this disk.
     compared_with: BTreeSet<NodeId>,
@@ -44,6 +45,10 @@ pub(super) struct StaleDisk {
     pub seen_boot: u64,
     /// Whether another process has taken over this node's identity.
     pub is_displaced: bool,
+    /// Whether the node was serving when it found out.
+    pub was_serving: bool,
+    /// Whether an operator has told the node to go on without the absent members, although deleted keys may return.
+    pub is_forced: bool,
     /// When the other members turned out to need this disk.
     pub needed_since: Option<Instant>,
     /// The fence of each peer that has sent its cluster state.
@@ -74,11 +79,18 @@ pub(crate) enum PeerData {
     Recovering,
     /// It is not serving yet, and may have to quarantine its data.
     Undecided,
+    /// It waits for an absent member, and has no reason to think that it lacks data.
+    Waiting,
 }
 
 impl PeerData {
-    pub fn reported(is_serving: bool, is_complete: bool) -> Self {
+    pub fn is_serving(self) -> bool {
+        matches!(self, Self::Complete | Self::Recovering)
+    }
+
+    pub fn reported(is_serving: bool, is_complete: bool, check: Option<DiskCheck>) -> Self {
         match (is_serving, is_complete) {
+            (false, _) if check.is_some_and(|check| check.is_waiting) => Self::Waiting,
             (false, _) => Self::Undecided,
             (true, false) => Self::Recovering,
             (true, true) => Self::Complete,
@@ -91,7 +103,7 @@ impl PeerAnswer {
     fn lacks_data(&self, env: &Env) -> bool {
         let start_time = env.config.start_wait + env.config.gossip_interval * PEER_START_INTERVALS;
         match self.data {
-            PeerData::Complete => false,
+            PeerData::Complete | PeerData::Waiting => false,
             PeerData::Recovering => true,
             PeerData::Undecided => self.at.since(self.since) >= start_time,
         }
@@ -116,20 +128,21 @@ impl Survey {
 }
 
 impl Startup {
-    /// Returns the verdict in [`Stage::Checking`]. `trigger` is what the peer that has just answered says
-    /// about its data.
+    /// Returns the verdict in [`Stage::Checking`] and [`Stage::Rechecking`]. `trigger` is what the peer that has
+    /// just answered says about its data.
     pub fn verdict_after_start(&self, env: &Env, now: Instant, trigger: Option<PeerData>) -> Verdict {
-        if self.stage != Stage::Checking {
+        if !matches!(self.stage, Stage::Checking | Stage::Rechecking) {
             return Verdict::Wait;
         }
 
-        let has_heard_enough = if env.boot.cluster.is_some() {
-            self.has_compared_enough(env, now)
+        let has_heard_enough = if self.stage == Stage::Rechecking {
+            self.is_safe()
+        } else if env.boot.cluster.is_some() {
+            self.is_safe() && self.has_compared_enough(env, now)
         } else {
             // The ring may have changed since the cluster was bootstrapped, and any serving peer knows the
             // current one.
-            let has_state =
-                trigger.is_some_and(|data| data != PeerData::Undecided) || self.may_bootstrap(env, now);
+            let has_state = trigger.is_some_and(PeerData::is_serving) || self.may_bootstrap(env, now);
             has_state && !self.awaits_current_state(env, now)
         };
 
@@ -138,6 +151,7 @@ impl Startup {
             disk: Disk::Current,
             answers,
             members: OtherMembers::Undecided,
+            may_revive_keys: false,
         }
         .verdict()
     }
@@ -150,8 +164,8 @@ impl Startup {
         let me = env.config.node;
         let has_peers = env.cluster.members.keys().any(|node| *node != me);
         // Only a member can hold up a ring change until this boot has caught up with it.
-        let is_confirmed = self.confirmed_by.iter().any(|peer| env.cluster.is_active(*peer));
-        env.cluster.is_active(me) && has_peers && !is_confirmed && !self.is_time_up(env, now)
+        let is_known = self.known_by.iter().any(|peer| env.cluster.is_active(*peer));
+        env.cluster.is_active(me) && has_peers && !is_known && !self.is_time_up(env, now)
     }
 
     /// Returns the verdict in [`Stage::Stale`].
@@ -159,7 +173,10 @@ impl Startup {
         if self.stage != Stage::Stale {
             return Verdict::Wait;
         }
+        self.evidence_on_stale_disk(env, now).verdict()
+    }
 
+    pub(super) fn evidence_on_stale_disk(&self, env: &Env, now: Instant) -> Evidence {
         let fences = &self.stale.peers_fences;
         let mut others = self
             .latest_cluster(env)
@@ -173,22 +190,24 @@ impl Startup {
         } else {
             Disk::Unsafe
         };
+        // Damage is a single fault, which must not need an operator.
+        let is_damaged = matches!(self.data, LocalData::Damaged { .. });
         Evidence {
             disk,
-            answers: self.answers(env, now, has_heard_enough),
+            answers: self.answers(env, now, has_heard_enough && self.is_safe()),
             members: self.other_members(env, now),
+            may_revive_keys: self.stale.is_forced || is_damaged || !self.may_hold_reaped_values(env),
         }
-        .verdict()
     }
 
     /// Asserts the preconditions of `verdict` directly on the peers' answers. Call this before acting on it.
     pub fn assert_justified(&self, env: &Env, now: Instant, verdict: Verdict) {
-        let stage = if verdict == Verdict::Serve {
-            Stage::Checking
-        } else {
-            Stage::Stale
-        };
-        assert_eq!(self.stage, stage, "{verdict:?} in the wrong stage");
+        let is_stale = self.stage == Stage::Stale;
+        assert_eq!(
+            is_stale,
+            verdict != Verdict::Serve,
+            "{verdict:?} in the wrong stage"
+        );
 
         match verdict {
             Verdict::Serve => self.assert_may_serve(env, now),
@@ -205,6 +224,10 @@ impl Startup {
             self.rejecting_peer(env, now).is_none(),
             "a node serves beside its own copy"
         );
+        if self.stage == Stage::Rechecking {
+            return;
+        }
+
         assert!(
             !self.keeps_stale_data() || latest.is_lost(me),
             "a stale disk passes as complete"
@@ -249,7 +272,7 @@ impl Startup {
         let latest = self.latest_cluster(env);
         for node in latest.active().filter(|node| *node != env.config.node) {
             let data = self.survey.valid_answer(env, now, node).map(|answer| answer.data);
-            if is_replaced && data.is_some_and(|data| data != PeerData::Complete) {
+            if is_replaced && self.is_lacking(env, now, node) {
                 continue;
             }
             assert_eq!(
@@ -277,7 +300,7 @@ impl Startup {
     fn other_members(&self, env: &Env, now: Instant) -> OtherMembers {
         let has_waited =
             |since: Instant, intervals: u32| now.since(since) >= env.config.gossip_interval * intervals;
-        let have_all_data = self.members_awaited(env, now) == 0;
+        let have_all_data = self.have_others_all_data(env, now);
         let is_needed = self
             .stale
             .needed_since
@@ -296,7 +319,12 @@ impl Startup {
         } else if is_needed {
             self.others_while_some_lack_data(env, now)
         } else if have_all_data && self.stale.needed_since.is_none() {
-            OtherMembers::HaveAllData
+            let has_unreplaced_keys = self.has_single_homes(env) && self.replacement(env, now).is_none();
+            if has_unreplaced_keys {
+                OtherMembers::CanReplacePart
+            } else {
+                OtherMembers::HaveAllData
+            }
         } else {
             OtherMembers::Undecided
         }
@@ -354,8 +382,8 @@ impl Startup {
 
         self.survey.compared_with.insert(from);
         if last_known_boot(env, theirs).is_some_and(|known| known.includes(&self.boot)) {
-            self.confirmed_by.insert(from);
-            self.is_known_to_majority = self.is_known_to_majority || self.is_confirmed(env);
+            self.known_by.insert(from);
+            self.is_known_to_majority = self.is_known_to_majority || self.has_majority(env);
         }
     }
 
@@ -376,7 +404,7 @@ impl Startup {
 
         if !self.is_only_behind(env) && self.is_data_needed(env, now) {
             self.stale.needed_since.get_or_insert(now);
-        } else if self.members_awaited(env, now) == 0 {
+        } else if self.have_others_all_data(env, now) {
             // A member that falls silent may still need the disk, but not one that has recovered without it.
             self.stale.needed_since = None;
         }
@@ -390,7 +418,9 @@ impl Startup {
     /// does not extend to a peer whose join this node has missed: the cluster may have grown since the disks of that
     /// majority were copied.
     pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
-        (env.boot.cluster.is_none() && self.unreplicated.doubt.is_none()) || self.has_compared(env, peer)
+        // A new disk may have fetched its data from a stale one.
+        let is_new_and_current = env.boot.cluster.is_none() && (self.is_confirmed() || !self.replaces_disk);
+        is_new_and_current || self.has_compared(env, peer)
     }
 
     fn has_compared(&self, env: &Env, peer: NodeId) -> bool {
@@ -400,19 +430,14 @@ impl Startup {
         is_outvoted || compared.contains(&peer) || self.kept_after_hearing.contains(&peer)
     }
 
-    pub(super) fn has_compared_with_all(&self, env: &Env) -> bool {
-        let mut members = env.cluster.active();
-        members.all(|node| node == env.config.node || self.has_compared(env, node))
-    }
-
     /// Returns whether the disk is new, or a majority has accepted it.
     pub fn trusts_disk(&self, env: &Env) -> bool {
         self.is_known_to_majority || env.boot.cluster.is_none()
     }
 
     /// Returns whether the disk is new, or a majority of the earlier or of the current members has accepted it.
-    pub(super) fn is_trusted_or_confirmed(&self, env: &Env) -> bool {
-        self.trusts_disk(env) || self.is_confirmed(env)
+    pub(super) fn is_trusted_or_has_majority(&self, env: &Env) -> bool {
+        self.trusts_disk(env) || self.has_majority(env)
     }
 
     /// Returns the fence to save, if `saved` is the last one that this boot has saved.
@@ -420,7 +445,7 @@ impl Startup {
     /// A low fence is what gives a stale disk away. A higher one may have come with a late message, which knows
     /// nothing of the reaping that followed. So it stays off the disk until a majority has accepted that.
     pub fn fence_to_save(&self, env: &Env, saved: u64) -> u64 {
-        let is_settled = self.is_trusted_or_confirmed(env) || self.data == LocalData::KeptDespiteRisk;
+        let is_settled = self.is_trusted_or_has_majority(env) || self.data == LocalData::KeptDespiteRisk;
         match &env.boot.cluster {
             Some(at_start) if !is_settled => saved.max(at_start.fence),
             _ => env.cluster.fence,
@@ -428,7 +453,7 @@ impl Startup {
     }
 
     /// Returns whether a majority of the current members knows this boot.
-    pub fn is_confirmed(&self, env: &Env) -> bool {
+    pub fn has_majority(&self, env: &Env) -> bool {
         let me = env.config.node;
         let cluster = &env.cluster;
         let others = cluster.members.roster().active.len() - usize::from(cluster.is_active(me));
@@ -436,11 +461,11 @@ impl Startup {
         // This node counts too, both among those that know the boot and in the total.
         let is_majority = |peers: usize| 2 * (peers + 1) > others + 1;
         let active = self
-            .confirmed_by
+            .known_by
             .iter()
             .filter(|node| **node != me && cluster.is_active(**node));
         // The first test only avoids the cost of counting.
-        is_majority(self.confirmed_by.len()) && is_majority(active.count())
+        is_majority(self.known_by.len()) && is_majority(active.count())
     }
 
     /// Returns the cluster state that lists the current members. A stale disk may list former ones, and lack
@@ -463,11 +488,18 @@ impl Startup {
 
     /// Returns the other members that have recently reported that they are serving.
     pub(super) fn serving_members(&self, env: &Env, now: Instant) -> Vec<NodeId> {
-        let is_serving = |answer: &PeerAnswer| answer.data != PeerData::Undecided;
+        let is_serving = |answer: &PeerAnswer| answer.data.is_serving();
         let members = self.latest_cluster(env).active();
         members
             .filter(|node| self.survey.valid_answer(env, now, *node).is_some_and(is_serving))
             .collect()
+    }
+
+    /// Returns a member that has recently reported that it waits for others.
+    pub(super) fn waiting_member(&self, env: &Env, now: Instant) -> Option<NodeId> {
+        let is_waiting = |answer: &PeerAnswer| answer.data == PeerData::Waiting;
+        let mut members = self.latest_cluster(env).active();
+        members.find(|node| self.survey.valid_answer(env, now, *node).is_some_and(is_waiting))
     }
 
     /// Returns a peer that is connected to another process with this node's name.
@@ -501,20 +533,7 @@ impl Startup {
 
     /// Returns whether, as far as the peers have reported, the cluster still has the tombstone of every
     /// deleted value on this disk.
-    fn is_only_behind(&self, env: &Env) -> bool {
-        let Some(saved) = &env.boot.cluster else {
-            return false;
-        };
-        let latest = self.latest_cluster(env);
-
-        // A copy that has served without the current members may have raised its fence on its own.
-        let fence = self
-            .fork(env)
-            .and_then(|fork| fork.fence)
-            .map_or(saved.fence, |forked| forked.min(saved.fence));
-        // Earlier releases do not record when they reap, but they do raise the fence.
-        let are_reapings_known = saved.has_feature(Feature::RetainedTombstones) || latest.fence <= fence;
-
+    pub(super) fn is_only_behind(&self, env: &Env) -> bool {
         let has_planted_bug = matches!(
             env.config.flaw,
             Some(
@@ -524,10 +543,22 @@ impl Startup {
             )
         );
         let is_trusted = self.data == LocalData::NoConclusion && !self.stale.is_displaced && !has_planted_bug;
-        is_trusted
-            && are_reapings_known
-            && !latest.has_reaped_since(fence)
-            && !latest.is_gone(env.config.node)
+        let is_member = env.boot.cluster.is_some() && !self.latest_cluster(env).is_gone(env.config.node);
+        is_trusted && is_member && !self.may_hold_reaped_values(env)
+    }
+
+    fn may_hold_reaped_values(&self, env: &Env) -> bool {
+        let saved = env.boot.cluster.as_ref().unwrap_or(&env.cluster);
+        let latest = self.latest_cluster(env);
+
+        // A copy that has served without the current members may have raised its fence on its own.
+        let fence = self
+            .fork(env)
+            .and_then(|fork| fork.fence)
+            .map_or(saved.fence, |forked| forked.min(saved.fence));
+        // Earlier releases do not record when they reap, but they do raise the fence.
+        let are_reapings_known = saved.has_feature(Feature::RetainedTombstones) || latest.fence <= fence;
+        !are_reapings_known || latest.has_reaped_since(fence)
     }
 
     /// Returns whether this disk may have the last copy of an acknowledged write: N is 1, or another member
@@ -554,14 +585,23 @@ impl Startup {
     }
 
     /// Returns whether `node` has recently reported that it is recovering, or seems to have a stale disk too.
+    /// After a forced start, so does any that is silent.
     pub(super) fn is_lacking(&self, env: &Env, now: Instant, node: NodeId) -> bool {
         let answer = self.survey.valid_answer(env, now, node);
-        answer.is_some_and(|answer| answer.lacks_data(env))
+        answer.map_or(self.stale.is_forced && node != env.config.node, |answer| {
+            answer.lacks_data(env)
+        })
     }
 
-    /// Counts the other members that have yet to report that they have all their data. A member whose fence
+    fn have_others_all_data(&self, env: &Env, now: Instant) -> bool {
+        // The disk may list no other member, but some peer has shown that it is stale. Only a peer's state
+        // says who the members are now.
+        !self.stale.peers_fences.is_empty() && self.members_awaited(env, now).is_empty()
+    }
+
+    /// Returns the other members that have yet to report that they have all their data. A member whose fence
     /// is too low is stale without knowing it yet.
-    pub(super) fn members_awaited(&self, env: &Env, now: Instant) -> u32 {
+    pub(super) fn members_awaited(&self, env: &Env, now: Instant) -> Vec<NodeId> {
         let latest = self.latest_cluster(env);
         // The members never adopt the fence of a former member.
         let fence_min = if latest.is_gone(env.config.node) {
@@ -570,17 +610,10 @@ impl Startup {
             latest.fence_saved_by_all()
         };
 
-        let listed = latest
+        latest
             .active()
             .filter(|node| *node != env.config.node && !self.is_complete(env, now, *node, fence_min))
-            .count();
-
-        // The disk may list no other member, but some peer has shown that it is stale. Only a peer's state
-        // says who the members are now.
-        if listed == 0 && self.stale.peers_fences.is_empty() {
-            return 1;
-        }
-        listed as u32
+            .collect()
     }
 
     /// Returns whether `node` has recently reported that it has all its data, and has sent a cluster state

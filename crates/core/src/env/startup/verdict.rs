@@ -6,6 +6,8 @@ pub(super) struct Evidence {
     pub disk: Disk,
     pub answers: Answers,
     pub members: OtherMembers,
+    /// Whether deleted keys on an unsafe disk may return without asking the operator, or the operator has agreed.
+    pub may_revive_keys: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +36,8 @@ pub(super) enum OtherMembers {
     HaveAllData,
     /// Some of them lack data, but the others can [replace](super::replacement) this disk after a rescue.
     CanReplaceDisk,
+    /// The same for some partitions. This disk may have the last copy of the others.
+    CanReplacePart,
     /// This disk may have the last copy of an acknowledged write.
     NeedThisDisk,
 }
@@ -44,8 +48,9 @@ pub(super) enum OtherMembers {
 /// |---|---|---|---|
 /// | `Current` | enough | | `Serve` |
 /// | `Behind` | enough | | `Keep` |
-/// | `Unsafe` | | need this disk | `KeepDespiteRisk` |
 /// | `Unsafe` | | have all data, or can replace this disk | `Quarantine` |
+/// | `Unsafe`, and may revive keys | | can replace a part | `Quarantine` |
+/// | `Unsafe`, and may revive keys | | need this disk | `KeepDespiteRisk` |
 /// | otherwise | | | `Wait` |
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -60,14 +65,23 @@ pub(crate) enum Verdict {
 }
 
 impl Evidence {
+    /// Returns whether the node could go on only by losing writes or by bringing deleted keys back.
+    pub fn needs_operator(self) -> bool {
+        let is_needed = matches!(
+            self.members,
+            OtherMembers::CanReplacePart | OtherMembers::NeedThisDisk
+        );
+        self.disk == Disk::Unsafe && is_needed && !self.may_revive_keys
+    }
+
     pub fn verdict(self) -> Verdict {
         match (self.disk, self.answers, self.members) {
+            _ if self.needs_operator() => Verdict::Wait,
             (Disk::Current, Answers::Enough, _) => Verdict::Serve,
             (Disk::Behind, Answers::Enough, _) => Verdict::Keep,
             (Disk::Unsafe, _, OtherMembers::NeedThisDisk) => Verdict::KeepDespiteRisk,
-            (Disk::Unsafe, _, OtherMembers::HaveAllData | OtherMembers::CanReplaceDisk) => {
-                Verdict::Quarantine
-            }
+            (Disk::Unsafe, _, OtherMembers::Undecided) => Verdict::Wait,
+            (Disk::Unsafe, ..) => Verdict::Quarantine,
             _ => Verdict::Wait,
         }
     }
@@ -75,47 +89,53 @@ impl Evidence {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use alloc::vec::Vec;
 
-    fn all_cases() -> impl Iterator<Item = Evidence> {
-        [Disk::Current, Disk::Behind, Disk::Unsafe]
-            .into_iter()
-            .flat_map(|disk| {
-                [Answers::TooFew, Answers::Enough, Answers::Rejected]
-                    .into_iter()
-                    .flat_map(move |answers| {
-                        [
-                            OtherMembers::Undecided,
-                            OtherMembers::HaveAllData,
-                            OtherMembers::CanReplaceDisk,
-                            OtherMembers::NeedThisDisk,
-                        ]
-                        .map(|members| Evidence {
-                            disk,
-                            answers,
-                            members,
-                        })
-                    })
-            })
+    use super::*;
+    use OtherMembers::{CanReplaceDisk, CanReplacePart, HaveAllData, NeedThisDisk, Undecided};
+
+    fn all_cases() -> Vec<Evidence> {
+        let mut cases = Vec::new();
+        for disk in [Disk::Current, Disk::Behind, Disk::Unsafe] {
+            for answers in [Answers::TooFew, Answers::Enough, Answers::Rejected] {
+                for members in [
+                    Undecided,
+                    HaveAllData,
+                    CanReplaceDisk,
+                    CanReplacePart,
+                    NeedThisDisk,
+                ] {
+                    cases.extend([false, true].map(|may_revive_keys| Evidence {
+                        disk,
+                        answers,
+                        members,
+                        may_revive_keys,
+                    }));
+                }
+            }
+        }
+        cases
     }
 
     #[test]
-    fn data_is_quarantined_only_if_it_is_unsafe_and_the_others_have_everything() {
+    fn data_is_quarantined_only_if_it_is_unsafe_and_the_others_have_or_get_everything() {
         for case in all_cases() {
-            let is_expendable = case.disk == Disk::Unsafe
-                && matches!(
-                    case.members,
-                    OtherMembers::HaveAllData | OtherMembers::CanReplaceDisk
-                );
+            let is_replaced = matches!(case.members, HaveAllData | CanReplaceDisk)
+                || (case.members == CanReplacePart && case.may_revive_keys);
+            let is_expendable = case.disk == Disk::Unsafe && is_replaced;
             assert_eq!(case.verdict() == Verdict::Quarantine, is_expendable, "{case:?}");
         }
     }
 
     #[test]
-    fn unsafe_data_is_used_only_to_save_acknowledged_writes() {
-        for case in all_cases().filter(|case| case.disk == Disk::Unsafe) {
+    fn unsafe_data_is_used_only_with_leave_and_to_save_acknowledged_writes() {
+        for case in all_cases().into_iter().filter(|case| case.disk == Disk::Unsafe) {
             let is_used = !matches!(case.verdict(), Verdict::Wait | Verdict::Quarantine);
-            assert_eq!(is_used, case.members == OtherMembers::NeedThisDisk, "{case:?}");
+            assert_eq!(
+                is_used,
+                case.members == NeedThisDisk && case.may_revive_keys,
+                "{case:?}"
+            );
         }
     }
 

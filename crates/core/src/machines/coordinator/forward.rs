@@ -120,10 +120,10 @@ impl ForwardedPuts {
         self.forward_to(cx, candidates, caller, put)
     }
 
-    /// Forwards the put to another node, because the disk of this node has failed. Leaving members are the last resort.
+    /// Forwards the put to another node, because the disk of this node has failed. Any member is a last resort.
     pub fn start_elsewhere(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let mut candidates = candidates(cx, &put);
-        for node in cx.leaving_members() {
+        for node in cx.env.cluster.active() {
             if !candidates.contains(&node) && !put.is_conditional() {
                 candidates.insert(0, node);
             }

@@ -98,11 +98,6 @@ impl Puts {
         }
 
         cx.env.retry_budget.on_request();
-        // With W = 1, this disk may get the only copy. Note that, because if the disk proves to be an old
-        // snapshot, the node must send such writes to its peers before it discards the disk.
-        cx.startup
-            .record_write_quorum(cx.env.boot.number, request.needs.total);
-
         let op = cx.next_request(Requester::Puts);
         let (mut put, hint_home) = Put::new(cx, request, identity, vec![waiting], earlier_dot, &[]);
         let update = put.request.update(cx, earlier_dot, hint_home, put.policy);

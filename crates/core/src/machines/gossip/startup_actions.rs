@@ -10,25 +10,52 @@ use crate::env::write_barrier::WriteBarrier;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::Output;
 use crate::io::message::envelope::Message;
-use crate::io::message::{MembershipMessage, Receipt};
+use crate::io::message::{DiskCheck, MembershipMessage, Receipt};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::membership::Cluster;
 
 impl Gossip {
-    pub(super) fn serve_if_cleared(&mut self, cx: &mut Cx, trigger: Option<PeerData>) {
+    /// Draws the conclusions from the members' answers, and publishes the boots that they have confirmed.
+    pub(super) fn judge_disk(&mut self, cx: &mut Cx) {
+        let boots = cx.startup.judge_disk(cx.env, cx.now);
+        if boots.is_empty() {
+            return;
+        }
+
+        let me = cx.me();
+        let store = cx.env.boot.store;
+        let may_have_served = cx.startup.has_served() || boots.len() > 1;
+        if may_have_served || cx.env.cluster.logs_all_boots_of(store) {
+            self.change(cx, |cluster| cluster.log_boots(me, store, &boots));
+        }
+    }
+
+    /// Asks the members about the disk again, after a gap in time.
+    pub fn recheck(&mut self, cx: &mut Cx) {
+        let question = cx.random();
+        cx.startup.recheck(cx.env, cx.now.monotonic, question);
+        self.serve_if_cleared(cx, None);
+        self.send_digest_to_all(cx);
+        self.gossip_soon(cx);
+    }
+
+    pub fn serve_if_cleared(&mut self, cx: &mut Cx, trigger: Option<PeerData>) {
+        self.judge_disk(cx);
         if cx.startup.verdict_after_start(cx.env, cx.time(), trigger) != Verdict::Serve {
             return;
         }
 
         cx.startup.assert_justified(cx.env, cx.time(), Verdict::Serve);
-        cx.startup.start_serving();
+        let has_started = cx.startup.stage() == Stage::Checking;
+        cx.startup.start_serving(cx.env, cx.now.monotonic);
+        if !has_started {
+            return;
+        }
+
         if cx.env.boot.cluster.is_some() {
             self.update_own_entry(cx);
             MissedWrites::on_start(cx);
-        }
-        if cx.env.boot.cluster.is_some() || cx.env.cluster.is_lost(cx.me()) {
-            cx.startup.doubt_unless_compared(cx.env, cx.now.wall);
         }
 
         // Others must not rely on the remains of a damaged store, even if no peer has heard of it under its
@@ -37,6 +64,11 @@ impl Gossip {
         cx.env.needs_recovery |= has_remains;
         if has_remains || cx.startup.is_store_damaged() {
             self.set_lost(cx, true);
+        }
+
+        // A copy of the disk must name each boot whose writes it has.
+        if !cx.startup.is_confirmed() || !cx.startup.has_saved_state() {
+            self.save(cx);
         }
     }
 
@@ -95,7 +127,7 @@ impl Gossip {
     pub fn on_store_damaged(&mut self, cx: &mut Cx, may_hold_reaped: bool) {
         cx.startup.on_store_damaged();
         let has_peers = cx.env.boot.cluster.is_some() && cx.env.cluster.active().any(|node| node != cx.me());
-        if cx.startup.is_serving() {
+        if cx.startup.is_serving() || cx.startup.stage() == Stage::Rechecking {
             self.set_lost(cx, true);
         } else if may_hold_reaped && has_peers && !cx.has(Flaw::RemainsTakenForLatest) {
             cx.startup.distrust_data(cx.now.monotonic);
@@ -108,18 +140,9 @@ impl Gossip {
             return;
         }
 
-        let was_on_new_disk = cx.startup.is_checking_new_disk(cx.env);
-        cx.startup.doubt_everything_if_surprised(cx.env);
         cx.startup.declare_stale(cx.now.monotonic, seen);
         // Another boot may have agreed to reap keys that this one does not know about.
         cx.env.write_barrier = WriteBarrier::new(cx.time());
-
-        // Other changes must not be saved, because they could hide that the disk is stale.
-        let have_only_notes_changed = self.saved.digest == cx.env.cluster_digest
-            && self.saved.rescue_notes != cx.startup.notes_to_save();
-        if have_only_notes_changed && !was_on_new_disk {
-            self.save(cx);
-        }
 
         self.send_digest_to_all(cx);
         cx.event(Event::OldCopy {
@@ -146,6 +169,7 @@ impl Gossip {
                         cluster: Arc::clone(&latest),
                         ready: false,
                         receipt: Receipt::None,
+                        check: Some(DiskCheck::default()),
                     }),
                 );
             }

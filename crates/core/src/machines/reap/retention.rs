@@ -11,12 +11,11 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{QueuedUpdate, Reaper, is_old, planted_bugs};
+use super::{QueuedUpdate, Reaper, is_old, planted_bugs, premises};
 use crate::env::cx::{Cx, Env};
-use crate::env::waiters::UpdateWaiter;
+use crate::env::waiters::{ReapPremises, UpdateWaiter};
 use crate::model::key::Key;
 use crate::model::record::{Change, Stamp, Update};
-use crate::model::ring::RingVersion;
 use crate::model::version::Siblings;
 
 /// The number of rounds before a retention timestamp is set. No disk with a higher fence than those of the
@@ -40,16 +39,14 @@ pub(crate) fn replicates_before_reaping(env: &Env) -> bool {
 impl Reaper {
     /// Queues a retention timestamp for `key`. An existing one stays if its fence is at least `valid_from`.
     pub(super) fn stamp(&mut self, cx: &Cx, key: Key, stamp: Stamp, valid_from: u64) {
-        let waiter = UpdateWaiter::ReapStamp {
-            ring: cx.env.cluster.ring.version(),
-        };
+        let waiter = UpdateWaiter::ReapStamp(premises(cx));
         let update = Update::Stamp { stamp, valid_from };
         self.updates.push_back(QueuedUpdate { key, update, waiter });
     }
 
-    /// Reaps the tombstone if it has a valid timestamp whose retention is over. `ring` is that of its last
-    /// round.
-    pub fn on_stamped(&mut self, cx: &Cx, key: &Key, ring: RingVersion, change: &Change) {
+    /// Reaps the tombstone if it has a valid timestamp whose retention is over. `agreed` are the premises
+    /// of its last round.
+    pub fn on_stamped(&mut self, cx: &Cx, key: &Key, agreed: ReapPremises, change: &Change) {
         let Some(Stamp { fence, due: None, .. }) = change.stamp else {
             return;
         };
@@ -57,7 +54,7 @@ impl Reaper {
         let awaits_copies = !cluster.has_replicated_disks_with(fence)
             && replicates_before_reaping(cx.env)
             && !planted_bugs::skips_members(cx);
-        if fence >= cluster.stamps_valid_from() && ring == cluster.ring.version() && !awaits_copies {
+        if fence >= cluster.stamps_valid_from() && agreed == premises(cx) && !awaits_copies {
             self.drop_on_all_homes(cx, key, change.siblings.digest(), fence);
         }
     }

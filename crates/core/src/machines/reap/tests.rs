@@ -7,6 +7,7 @@ use crate::machines::test_node::{ME, TestNode, state};
 use crate::model::limits::REAP_BATCH_MAX;
 use crate::model::membership::MemberStatus;
 use crate::model::ring::Phase;
+use crate::model::ring::RingVersion;
 use crate::model::version::{Siblings, Value};
 
 /// The time from finding a tombstone to the first round, and from there to the second round.

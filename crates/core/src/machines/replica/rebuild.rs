@@ -152,7 +152,7 @@ impl RecordRebuilder {
             let update = Update::Rebuild {
                 siblings: rebuild.merged.clone(),
                 policy: cx.policy(key),
-                writer: Some(cx.startup.writer(cx.env, key)),
+                writer: Some(cx.writer()),
             };
             cx.apply(key.clone(), update, UpdateWaiter::Rebuild);
             return;

@@ -11,7 +11,7 @@ use crate::io::storage::request::StorageOp;
 use crate::model::flaw::{Flaw, UNFENCED};
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::record::Update;
+use crate::model::record::{Update, Writer};
 use crate::model::version::{Digest, Siblings};
 
 /// The handlers for a replica's requests. They need no state, because each pending storage request carries
@@ -130,23 +130,25 @@ impl ReplicaServer {
             return;
         }
 
-        // A sender that is not a home will drop its copy, so a rescue may have to include this write.
-        if !cx.env.cluster.ring.is_home(from, key.token(), cx.n()) {
-            cx.startup.record_inherited(cx.env, &key, &siblings);
-        }
         // The vote of a fallback is no home's. A former home is still asked as one, and has given up its copy.
         let is_checked = is_conditional && (hint_home.is_none() || cx.is_home(&key));
         let conditional = (is_checked && !cx.has(Flaw::HomesIgnoreRivals)).then(|| siblings.clone());
-        cx.merge(
-            key,
-            siblings,
+        let update = Update::Merge {
+            siblings: cx.received(siblings),
             hint_home,
-            UpdateWaiter::Write {
-                from,
-                op,
-                conditional,
-            },
-        );
+            policy: cx.policy(&key),
+            writer: Some(Writer {
+                // A sender that is not a home will drop its copy.
+                has_imported: !cx.env.cluster.ring.is_home(from, key.token(), cx.n()),
+                ..cx.writer()
+            }),
+        };
+        let waiter = UpdateWaiter::Write {
+            from,
+            op,
+            conditional,
+        };
+        cx.apply(key, update, waiter);
     }
 
     /// Returns whether this node may have had a rival of the conditional write in `sent`, which has led to `stored`.
@@ -159,9 +161,6 @@ impl ReplicaServer {
     /// Both replies count towards W. `Held` also says how much this node's store contains (its mark), so that
     /// peers can tell it after a restart if it has lost data.
     pub fn on_write_durable(cx: &mut Cx, from: NodeId, op: OpId) {
-        if cx.startup.hold_ack(from, op) {
-            return;
-        }
         match cx.startup.own_mark() {
             Some(mark) => cx.send(from, Message::Replica(ReplicaMessage::Held { op, mark })),
             None => Self::write_reply(cx, from, op, Ok(())),
@@ -195,7 +194,7 @@ mod tests {
     #[test]
     fn a_home_refuses_writes_while_too_many_values_wait_for_its_disk() {
         let mut node = TestNode::new();
-        node.startup.start_serving();
+        node.startup.start_serving(&node.env, Default::default());
         let key = node.key([1, 2, 3]);
         let larger_than_the_limit = state(1, data(WAITING_VALUE_BYTES_MAX as usize + 1));
         let mut write = |op, siblings: &Siblings| {

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::rescue_notes;
+use super::disk_note;
 use crate::model::id::{ClusterId, NodeId, StoreId};
 use crate::model::membership::boots::{BootLog, LoggedBoot};
 use crate::model::membership::copy_round::{CopyRound, CopyStage};
@@ -101,7 +101,7 @@ pub(crate) fn is_exempt_from_limits(name: &[u8]) -> bool {
 
     Watermark::ALL.iter().any(|watermark| watermark.name() == name)
         || names.contains(&name)
-        || rescue_notes::ENTRIES.contains(&name)
+        || disk_note::ENTRIES.contains(&name)
         || prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
@@ -150,6 +150,22 @@ fn id_entry(id: &Register<ClusterId>) -> Register<Option<MetadataValue>> {
         by: id.by,
         value: Some(MetadataValue(id.value.0.to_be_bytes().into())),
     }
+}
+
+pub(super) fn encode_boots(boots: &[LoggedBoot]) -> Vec<u8> {
+    let words = boots
+        .iter()
+        .flat_map(|boot| [boot.number, boot.nonce, boot.fence]);
+    words.flat_map(u64::to_be_bytes).collect()
+}
+
+pub(super) fn decode_boots(bytes: &[u8]) -> Vec<LoggedBoot> {
+    let (boots, _) = bytes.as_chunks::<8>().0.as_chunks::<3>();
+    let decode = |words: &[[u8; 8]; 3]| {
+        let [number, nonce, fence] = words.map(u64::from_be_bytes);
+        LoggedBoot { number, nonce, fence }
+    };
+    boots.iter().map(decode).collect()
 }
 
 impl Cluster {
@@ -348,26 +364,15 @@ impl Cluster {
         };
 
         let bytes = entry.value.as_ref().map_or(&[][..], |value| &value.0);
-        let (boots, _) = bytes.as_chunks::<8>().0.as_chunks::<3>();
-        let decode = |words: &[[u8; 8]; 3]| {
-            let [number, nonce, fence] = words.map(u64::from_be_bytes);
-            LoggedBoot { number, nonce, fence }
-        };
-
         BootLog(Register {
             count: entry.count,
             by: entry.by,
-            value: boots.iter().map(decode).collect(),
+            value: decode_boots(bytes),
         })
     }
 
     pub(crate) fn set_boot_log(&mut self, store: StoreId, BootLog(log): &BootLog) {
-        let words = log
-            .value
-            .iter()
-            .flat_map(|boot| [boot.number, boot.nonce, boot.fence]);
-        let value = Some(MetadataValue(words.flat_map(u64::to_be_bytes).collect()));
-
+        let value = Some(MetadataValue(encode_boots(&log.value)));
         self.metadata.insert(
             numbered_name(BOOT_LOG_PREFIX, store.0).into(),
             Register {

@@ -8,7 +8,7 @@ use crate::model::id::NodeId;
 pub(crate) enum Feature {
     /// Tombstones can be retained, and reapings are recorded.
     RetainedTombstones,
-    /// Members replicate a fence before they reap under it, and save since when they doubt their disks.
+    /// Members replicate a fence before they reap under it.
     ReplicatedFences,
     /// The member gives [receipts](crate::io::message::Receipt).
     Receipts,

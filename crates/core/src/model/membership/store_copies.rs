@@ -19,7 +19,6 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::fmt;
 use core::time::Duration;
 
 use crate::model::id::{NodeId, StoreId};
@@ -241,40 +240,30 @@ impl PeerAdmission {
 }
 
 /// Why a node is not ready to serve.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum NotReadyReason {
     /// The node has not heard from enough peers since it started.
     Starting,
     /// Another process runs under the same node ID. `peer` has accepted that one, and rejected this one.
     Occupied { peer: NodeId },
-    /// The disk is a stale copy, or has lost data. The node quarantines it as soon as `awaited` more members
-    /// report that they have all their data.
-    OldCopy { awaited: u32 },
+    /// The disk may be older than the retention of tombstones, and these members may know whether it is stale.
+    Unconfirmed { awaited: Vec<NodeId> },
+    /// The disk is a stale copy, or has lost data. The node quarantines it as soon as these members report that they
+    /// have all their data.
+    OldCopy { awaited: Vec<NodeId> },
+    /// The same, and this member has yet to learn whether its own disk is current.
+    AfterPeer { peer: NodeId },
+    /// The disk is a stale copy that may have deleted keys, and also the last copy of others.
+    LastCopy,
 }
 
-impl fmt::Display for NotReadyReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl NotReadyReason {
+    /// Returns whether [`AdminOp::ForceStart`](crate::AdminOp::ForceStart) ends this wait.
+    pub fn can_be_forced(&self) -> bool {
         match self {
-            Self::Starting => f.write_str("it is starting"),
-            Self::Occupied { peer } => write!(
-                f,
-                "it is turned away by {peer}, which has accepted another process under the same name; \
-                 stop one of the two"
-            ),
-            Self::OldCopy { awaited } => {
-                let members = if *awaited == 1 {
-                    "member is up and has all its"
-                } else {
-                    "members are up and have all their"
-                };
-                write!(
-                    f,
-                    "it is on a disk with less data than its peers remember; it quarantines that \
-                    data and fetches everything again once {awaited} more {members} \
-                    data, or keeps it if it is newer than all reaped tombstones, or if no \
-                    complete copy can replace it"
-                )
-            }
+            Self::Starting | Self::Occupied { .. } | Self::AfterPeer { .. } => false,
+            Self::OldCopy { awaited } => !awaited.is_empty(),
+            Self::Unconfirmed { .. } | Self::LastCopy => true,
         }
     }
 }

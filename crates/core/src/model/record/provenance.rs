@@ -8,17 +8,17 @@ use super::Record;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Writer {
     pub boot: u64,
+    /// The node's fence, or `u64::MAX` while its disk is unconfirmed, and its own fence may be out of date.
     pub fence: u64,
-    /// The boot since which the disk may be stale, for the record's [`OldContent`](super::OldContent).
-    pub doubt: Option<u64>,
-    /// Whether this boot may have imported the key.
+    /// Whether the update brings versions that no dot of this store accounts for, and of which it may get the only
+    /// copy: by an import or a touch, or from a fallback.
     pub has_imported: bool,
 }
 
 /// When a record last received versions. It is never sent to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Provenance {
-    /// The node's fence at that time.
+    /// The writer's fence at that time.
     pub fence: u64,
     /// No later boot has imported the key.
     pub import_boot: u64,
@@ -72,7 +72,7 @@ mod tests {
             let mut stored = None;
             let mut last_import = None;
             (1..).zip(boots).all(|(boot, (fence, has_imported))| {
-                let writer = fence.map(|fence| Writer { boot, fence: fence.into(), doubt: None, has_imported });
+                let writer = fence.map(|fence| Writer { boot, fence: fence.into(), has_imported });
                 let provenance = writer.map(|writer| Provenance::after_write(stored.as_ref(), writer));
                 let record = stored.insert(Record { provenance, ..Record::default() });
                 last_import = has_imported.then_some(boot).or(last_import);

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::coordinate::Coordination;
 use super::limits::{check_growth, check_operation};
-use super::{Cutoff, Provenance, Record, RescuedKey, Stamp, Write, Writer};
+use super::{Cutoff, Provenance, Record, Stamp, Write, Writer};
 use crate::model::datatype::Refusal;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
@@ -87,8 +87,6 @@ pub enum Update {
     /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least
     /// `valid_from` stays, and only adopts the new retention period.
     Stamp { stamp: Stamp, valid_from: u64 },
-    /// Deletes the [old content](super::OldContent) of an existing record again, if the cluster has reaped it.
-    DeleteReaped(Arc<RescuedKey>),
     /// Changes nothing, but fails with [`UpdateError::MovedOn`] unless the cutoff selects the record.
     CheckAge(Cutoff),
 }
@@ -152,7 +150,6 @@ impl Update {
             Self::Rebuild { .. } => "rebuild",
             Self::Expire { .. } => "expire",
             Self::Stamp { .. } => "stamp",
-            Self::DeleteReaped(_) => "delete reaped content",
             Self::CheckAge(_) => "check the age",
         }
     }
@@ -168,7 +165,6 @@ impl Update {
             | Self::DeleteHint { .. }
             | Self::Expire { .. }
             | Self::Stamp { .. }
-            | Self::DeleteReaped(_)
             | Self::CheckAge(_) => 0,
         }
     }
@@ -236,11 +232,9 @@ impl Update {
             Self::Redirect { home, .. } => record.hints.retain(|hint| hint != home),
             Self::DeleteHint { home, delivered, .. } => record.delete_hint(*home, *delivered),
             Self::Expire { now, policy } => record.expire(*now, *policy),
-            Self::DeleteReaped(key) => record.delete_reaped_content(key),
             Self::AddHint { .. } | Self::Confirm | Self::Drop { .. } | Self::CheckAge(_) => {}
         }
         if let Some(writer) = self.writer().filter(|_| !record.siblings.is_empty()) {
-            record.remember_old_content(stored.map(|record| &record.siblings), writer.doubt);
             record.provenance = Some(Provenance::after_write(stored, writer));
         }
 
@@ -269,7 +263,7 @@ impl Update {
     /// Checks that the record or hint that this update refers to exists, and that a drop is still safe.
     fn check_preconditions(&self, stored: Option<&Record>) -> Result<(), UpdateError> {
         match self {
-            Self::AddHint { .. } | Self::Expire { .. } | Self::DeleteReaped(_) => {
+            Self::AddHint { .. } | Self::Expire { .. } => {
                 stored.ok_or(UpdateError::NotFound)?;
             }
             Self::Redirect { home, .. } | Self::DeleteHint { home, .. } => {

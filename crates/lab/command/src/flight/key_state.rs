@@ -27,7 +27,6 @@ pub struct RecordedKey {
     pending: BTreeMap<Ticket, PendingOp>,
 }
 
-#[expect(clippy::large_enum_variant, reason = "only a few exist at a time")]
 enum PendingOp {
     Read,
     Update(Update),

@@ -49,7 +49,6 @@ fn replica(g: &mut Gen) -> ReplicaMessage {
             siblings: siblings(g),
             hint_home: option(g, node),
             fence: u64::arbitrary(g),
-            put_at: Option::arbitrary(g).map(cartwheel_core::time::WallTime),
             is_conditional: any(g),
         },
         _ => {
@@ -254,8 +253,15 @@ fn reap(g: &mut Gen) -> ReapMessage {
 
 fn membership(g: &mut Gen) -> MembershipMessage {
     let ready = any(g);
+    let check = option(g, |g| cartwheel_core::message::DiskCheck {
+        question: any(g),
+        answer: any(g),
+        is_waiting: any(g),
+        is_confirmed: any(g),
+    });
     if any(g) {
         MembershipMessage::Digest {
+            check,
             digest: ClusterDigest(any(g)),
             ready,
         }
@@ -264,6 +270,7 @@ fn membership(g: &mut Gen) -> MembershipMessage {
             receipt: [Receipt::None, Receipt::Wanted, Receipt::Given][any::<usize>(g) % 3],
             cluster: Arc::new(cluster(g)),
             ready,
+            check,
         }
     }
 }

@@ -45,7 +45,6 @@ fn write_of(op: u64, siblings: Siblings) -> Message {
         siblings,
         hint_home: None,
         fence: 0,
-        put_at: None,
         is_conditional: false,
     })
 }

@@ -137,6 +137,16 @@ pub struct AcceptedLoss {
     pub partitions: Option<Vec<u32>>,
 }
 
+/// The response to a forced start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForcedStart {
+    pub node: String,
+    /// The members that the node no longer waits for.
+    pub without: Vec<String>,
+    /// Whether its data is known to be an old copy.
+    pub is_stale: bool,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdminAnswer {
     pub staged: Vec<ChangeReport>,

@@ -10,6 +10,7 @@
 //! | `POST cluster/clear` | discards the staged changes |
 //! | `POST cluster/commit` | commits the staged changes ([`CommitRequest`](crate::CommitRequest)), and responds when the commit is on disk: [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST cluster/raise-n`, `POST cluster/cancel` | stages a higher N ([`RaiseRequest`]), or cancels the current change ([`CancelRequest`](crate::CancelRequest)) |
+//! | `POST cluster/force-start` | lets this node go on with a disk that may be too old: [`ForcedStart`](crate::ForcedStart) |
 //! | `POST cluster/accept-loss` | accepts that partitions have lost data: [`AcceptedLoss`] |
 //! | `POST backups/record`, `POST backups/erased`, `GET cluster/backups` | see [`backups`](crate::backups) |
 //! | `POST scrub`, `POST compact` | starts verifying all of this node's files, or reclaiming the space of deleted values: [`RoundReport`] |
@@ -47,6 +48,7 @@ use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::report::PartitionReport;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::config::FlightValues;
+use crate::server::admin::forced_start;
 use crate::server::report::cluster_report;
 use crate::server::types::own_props;
 use crate::server::types::type_reports;
@@ -67,6 +69,7 @@ pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("POST", "cluster/raise-n"),
     ("POST", "cluster/cancel"),
     ("POST", "cluster/accept-loss"),
+    ("POST", "cluster/force-start"),
     ("POST", "backups/erased"),
     ("POST", "backups/record"),
     ("GET", "cluster/backups"),
@@ -137,6 +140,7 @@ impl ClientApi {
                 json(&self.change(OperatorOp::Cancel(request, standings)).await?)
             }
             ("POST", "cluster/accept-loss") => self.accept_loss(parse(bodies, head, body).await?).await,
+            ("POST", "cluster/force-start") => self.force_start().await,
 
             ("POST", "backups/erased") => self.record_erasure(parse(bodies, head, body).await?).await,
             ("POST", "backups/record") => self.record_backup(parse(bodies, head, body).await?).await,
@@ -184,6 +188,13 @@ impl ClientApi {
         json(&AcceptedLoss {
             partitions: Some(partitions),
         })
+    }
+
+    async fn force_start(&self) -> Result<Response, AdminError> {
+        let forced = self.ask(forced_start).await??;
+        self.change(AdminOp::ForceStart).await?;
+        tracing::warn!(without = ?forced.without, "an operator has forced the start; deleted keys may return");
+        json(&forced)
     }
 
     /// Deleted values must leave the disk, also those that the node recorded under earlier settings.

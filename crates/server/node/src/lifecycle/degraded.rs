@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::ClientError;
-use cartwheel_core::membership::NotReadyReason;
 use cartwheel_riak::ErrorCode;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use http::{Request, Response, StatusCode};
@@ -127,7 +126,7 @@ pub(super) async fn serve_while_starting<T>(
         ),
         StartStep::OpenStore => ("opens its store", "opening its store"),
     };
-    let why = format!("takes no requests: {}, and {does}\n", NotReadyReason::Starting);
+    let why = format!("takes no requests: it is starting, and {does}\n");
     let serve = answer_all(listener, Pages::new(ErrorCode::Starting, why, settings));
     serve_until(settings, Facts::Starting(doing), serve, work).await
 }

@@ -1,6 +1,7 @@
 //! Operators' changes: their validation and conversion for the core, and the responses to them.
 
-use cartwheel_core::membership::{Cluster, PlanError};
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::{Cluster, NotReadyReason, PlanError};
 use cartwheel_core::{AdminOp, AdminReply};
 use cartwheel_driver::State;
 use tokio::sync::oneshot;
@@ -8,7 +9,8 @@ use tokio::sync::oneshot;
 use super::Server;
 use super::plans::{check_cancel, check_commit};
 use crate::admin::cluster::{
-    AdminAnswer, CancelRequest, ChangeReport, CommitRequest, Names, fingerprint, lost_partitions, refusal,
+    AdminAnswer, CancelRequest, ChangeReport, CommitRequest, ForcedStart, Names, fingerprint,
+    lost_partitions, refusal,
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::standings::Standings;
@@ -124,6 +126,31 @@ fn response(
     };
     let unreached = Names(cluster).all(&reply.unreached);
     response.map(|answer| AdminAnswer { unreached, ..answer })
+}
+
+/// Returns what a forced start would do, or why this node needs none.
+pub(crate) fn forced_start(state: &State) -> Result<ForcedStart, AdminError> {
+    let refusal = |why: &str| {
+        Err(AdminError::new(
+            AdminErrorKind::NothingToDo,
+            format!("nothing was forced: {why}"),
+        ))
+    };
+    let names = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| state.peers.name(node)).collect();
+    let (without, is_stale) = match state.node.status().held_back(state.now.monotonic) {
+        None => return refusal("this node is not waiting; name the one that is with --node"),
+        Some(reason) if !reason.can_be_forced() => {
+            return refusal("this node waits for something else, which `cartwheel cluster ready` shows");
+        }
+        Some(NotReadyReason::Unconfirmed { awaited }) => (names(awaited), false),
+        Some(NotReadyReason::OldCopy { awaited }) => (names(awaited), true),
+        Some(_) => (Vec::new(), true),
+    };
+    Ok(ForcedStart {
+        node: state.peers.name(state.node.status().node()),
+        without,
+        is_stale,
+    })
 }
 
 fn accept_loss(cluster: &Cluster, partitions: &[u32]) -> Result<AdminOp, AdminError> {

@@ -80,7 +80,7 @@ impl EventLog {
                     "this data directory lacks writes that peers know it had: it is a stale copy, or its \
                      disk lost data. The node serves no requests until it has asked them. A member keeps a \
                      copy that is newer than all reaped tombstones, and fetches the rest. It quarantines \
-                     an older one once the other members have all their data"
+                     an older one once the other members can replace it"
                 );
             }
             Event::MemberChanged { node, status } => self.log_member_change(*node, *status, &name),

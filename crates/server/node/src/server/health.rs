@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::NotReadyReason;
 use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::{Key, Quorum};
 use cartwheel_driver::State;
@@ -19,6 +20,7 @@ impl Observers {
         self.ping_all_if_alone(state);
         let broken_links = self.check_links(state);
         self.log_hints(state);
+        self.log_wait(state);
 
         let status = state.node.status();
         let silent = [status.suspected(), status.unheard(), status.down()].concat();
@@ -52,6 +54,17 @@ impl Observers {
             partitions_lost: status.cluster().lost_partitions().len(),
             namesake_caller: state.peers.credentials().namesakes.recent_caller(),
         }
+    }
+
+    fn log_wait(&mut self, state: &State) {
+        let reason = state.node.status().held_back(state.now.monotonic);
+        let wait = reason.filter(NotReadyReason::can_be_forced);
+        if wait != self.logged_wait
+            && let Some(wait) = wait.clone()
+        {
+            tracing::warn!("this node takes no requests: {}", self.explain(state, wait));
+        }
+        self.logged_wait = wait;
     }
 
     fn log_hints(&mut self, state: &State) {

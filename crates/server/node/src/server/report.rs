@@ -69,15 +69,41 @@ impl Observers {
         }
     }
 
-    fn explain(&self, state: &State, why: NotReadyReason) -> String {
+    pub(super) fn explain(&self, state: &State, why: NotReadyReason) -> String {
+        const STALE: &str = "its data is an old copy, or has lost writes";
+        const FORCE_START: &str =
+            "run `cartwheel cluster force-start` at this node, and deleted keys may return";
+
+        let names =
+            |nodes: &[NodeId]| Vec::from_iter(nodes.iter().map(|node| state.peers.name(*node))).join(", ");
         match why {
             NotReadyReason::Occupied { peer } => format!(
                 "it is turned away by {}, which has accepted another process under the same name; stop \
                  one of the two",
                 state.peers.name(peer)
             ),
-            NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers(state)),
-            other @ NotReadyReason::OldCopy { .. } => other.to_string(),
+            NotReadyReason::Starting => format!("it is starting, and {}", self.awaited_peers(state)),
+            NotReadyReason::Unconfirmed { awaited } => format!(
+                "it waits for {}, which may know that its data is an old copy with deleted keys. Start them, or \
+                 go on without them: {FORCE_START}",
+                names(&awaited)
+            ),
+            NotReadyReason::OldCopy { awaited } if awaited.is_empty() => {
+                format!("{STALE}, and is about to keep or quarantine it")
+            }
+            NotReadyReason::OldCopy { awaited } => format!(
+                "{STALE}, and waits for {} to be up with all their data. Start or remove them, or go on without \
+                 them: {FORCE_START}",
+                names(&awaited)
+            ),
+            NotReadyReason::AfterPeer { peer } => format!(
+                "{STALE}, and waits for {}, which waits for other members itself",
+                state.peers.name(peer)
+            ),
+            NotReadyReason::LastCopy => format!(
+                "{STALE}. It may have keys that were deleted since, but also the last copy of others. Start this \
+                 node or another home on newer data, or use this copy anyway: {FORCE_START}"
+            ),
         }
     }
 

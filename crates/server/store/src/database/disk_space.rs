@@ -165,7 +165,6 @@ impl AllowedUpdates {
             | Update::DeleteHint { .. }
             | Update::Stamp { .. }
             | Update::Confirm
-            | Update::DeleteReaped(_)
             | Update::CheckAge(_) => Self::Removals,
             Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } if !siblings.is_found() => {
                 Self::Deletes

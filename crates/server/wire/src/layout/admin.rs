@@ -24,6 +24,7 @@ choice!(AdminOp, {
     9 name => Self::ActivateType { name },
     10 { 2 name, 5 props as Inline } => Self::SetTypeProps { name, props },
     20 n => Self::StageN { n },
+    22 {} => Self::ForceStart,
 } put |out| {
     Self::SetMetadata { changes, base } => out.nested(11, |out| {
         for (name, value) in changes {

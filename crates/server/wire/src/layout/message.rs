@@ -6,8 +6,8 @@ use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, NODES_PER_STEP, TreeHash, Tr
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{BootConflict, BootId, StoreMark};
 use cartwheel_core::message::{
-    AntiEntropyMessage, DotsMessage, LinkMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
-    Receipt, ReportMessage,
+    AntiEntropyMessage, DiskCheck, DotsMessage, LinkMessage, LivenessMessage, MembershipMessage, Message,
+    ReapMessage, Receipt, ReportMessage,
 };
 use cartwheel_core::replica::REAP_BATCH_MAX;
 use cartwheel_core::version::Digest;
@@ -114,25 +114,28 @@ choice!(ReapMessage, beside [1, 5], {
 
 message!(StoreMark { 1 store, 2 boot, 3 commits });
 
+message!(DiskCheck { 1 question, 2 answer, 3 is_waiting, 4 is_confirmed });
+
 choice!(MembershipMessage, {
     3 { 1 store, 2 nonce as FIXED, 3 is_proven } => Self::Occupied(BootConflict { by: BootId { store, nonce }, is_proven }),
 } put |out| {
-    Self::Digest { digest, ready } => put_fields!(out, 1 { 1 digest, 3 ready }),
-    Self::Greeting { digest, ready, whole, mine, yours } => {
-        put_fields!(out, 1 { 1 digest, 3 ready, 4 whole, 5 mine, 6 yours });
+    Self::Digest { digest, ready, check } => put_fields!(out, 1 { 1 digest, 3 ready, 7 check }),
+    Self::Greeting { digest, ready, whole, mine, yours, check } => {
+        put_fields!(out, 1 { 1 digest, 3 ready, 4 whole, 5 mine, 6 yours, 7 check });
     },
-    Self::State { cluster, ready, receipt } => out.nested(2, |out| {
+    Self::State { cluster, ready, receipt, check } => out.nested(2, |out| {
         out.field(1, &cluster_bytes(cluster));
         out.field(2, ready);
         out.field(3, &(*receipt == Receipt::Wanted));
         out.field(4, &(*receipt == Receipt::Given));
+        out.field(5, check);
     }),
 } read |fields| {
     1 => {
-        read_fields!(fields, 1 { 1 digest, 3 ready, 4 whole, 5 mine, 6 yours });
+        read_fields!(fields, 1 { 1 digest, 3 ready, 4 whole, 5 mine, 6 yours, 7 check });
         Ok(match mine {
-            None => Self::Digest { digest, ready },
-            Some(mine) => Self::Greeting { digest, ready, whole, mine, yours },
+            None => Self::Digest { digest, ready, check },
+            Some(mine) => Self::Greeting { digest, ready, whole, mine, yours, check },
         })
     },
     2 => read_state(&fields.message_or_empty(2)?),
@@ -147,5 +150,6 @@ fn read_state(fields: &Fields) -> Result<MembershipMessage> {
             (false, true) => Receipt::Given,
             (false, false) => Receipt::None,
         },
+        check: fields.get(5)?,
     })
 }

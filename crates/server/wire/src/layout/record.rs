@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use cartwheel_core::version::{Siblings, Value, Version, VersionVector};
-use cartwheel_core::{OldContent, Provenance, Record};
+use cartwheel_core::{Provenance, Record};
 
 use super::common::{EXPIRY, NODES};
 use super::stamp::{join_dot_and_stamp, split_dot_and_stamp};
@@ -101,8 +101,6 @@ pub fn usual_bytes(versions: &[Version]) -> usize {
     plain_bytes(versions) + versions.iter().map(metadata_bytes).sum::<usize>()
 }
 
-message!(OldContent { 1 first_boot, 2 dots, 3 written_at });
-
 impl Layout for Record {
     fn put_fields(&self, out: &mut Writer) {
         let bytes_min = plain_bytes(self.siblings.versions());
@@ -111,7 +109,7 @@ impl Layout for Record {
     }
 
     fn read_fields(fields: &Fields) -> Result<Self> {
-        read_fields!(fields, 1 siblings, 2 joined, 3 hints as NODES, 6 old_content, 7 fence, 8 import_boot);
+        read_fields!(fields, 1 siblings, 2 joined, 3 hints as NODES, 7 fence, 8 import_boot);
         let (mut last_dot, mut stamp) = split_dot_and_stamp(joined);
         if let Some(stamp) = &mut stamp {
             last_dot = fields.get(4)?;
@@ -126,7 +124,6 @@ impl Layout for Record {
             last_dot,
             stamp,
             hints,
-            old_content,
             provenance: Option::map(fence, |fence| Provenance { fence, import_boot }),
         })
     }
@@ -137,15 +134,12 @@ pub fn put_after_siblings(out: &mut Writer, record: &Record) {
     // stamp's time then have fields of their own.
     let mut stamp = record.stamp;
     let stamped_at = stamp.as_mut().and_then(|stamp| stamp.since.take());
-    let Record {
-        hints, old_content, ..
-    } = record;
+    let hints = &record.hints;
 
     out.field(2, &join_dot_and_stamp(record.last_dot, stamp));
     put_fields!(out, 3 hints as NODES);
     out.field(4, &stamp.and(record.last_dot));
     out.field(5, &stamped_at);
-    out.field(6, old_content);
     if let Some(Provenance { fence, import_boot }) = &record.provenance {
         out.number(7, *fence);
         out.field(8, import_boot);

@@ -4,13 +4,10 @@ use cartwheel_core::id::OpId;
 use cartwheel_core::membership::StoreMark;
 use cartwheel_core::message::{ReplicaError, ReplicaMessage};
 use cartwheel_core::storage::StorageError;
-use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Siblings;
 
-use crate::codec::{Fields, Fixed64, Inline, Optional, Result, Via};
+use crate::codec::{Fields, Inline, Result, Via};
 
-const PUT_AT: Optional<Via<WallTime, Fixed64>> =
-    Optional(Via(|time| Fixed64(time.0), |time| WallTime(time.0)));
 /// Only writes are fenced, and their replies have a field for it.
 const UNFENCED: Via<ReplicaError, ReplicaError> = Via(
     |error| match error {
@@ -41,8 +38,8 @@ choice!(Result<StoreMark, ReplicaError>, {
 
 choice!(ReplicaMessage, beside [1], {
     1 op, 3 { 1 result as Inline, 3 is_behind } => Self::ReadReply { op, result, is_behind },
-    1 op, 4 { 1 key, 2 siblings, 3 hint_home, 4 fence, 5 put_at as PUT_AT, 6 is_conditional }
-        => Self::Write { op, key, siblings, hint_home, fence, put_at, is_conditional },
+    1 op, 4 { 1 key, 2 siblings, 3 hint_home, 4 fence, 6 is_conditional }
+        => Self::Write { op, key, siblings, hint_home, fence, is_conditional },
     1 op, 6 { 1 key, 2 digest } => Self::Confirm { op, key, digest },
     1 op, 7 { 1 digest } => Self::DigestReply { op, digest },
 } put |out| {

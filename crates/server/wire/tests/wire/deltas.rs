@@ -77,7 +77,6 @@ fn message(record: &Record) -> Message {
         siblings,
         hint_home: None,
         fence: 0,
-        put_at: None,
         is_conditional: false,
     })
 }

@@ -90,7 +90,6 @@ fn a_record() {
         last_dot: Some(dot(1, 2)),
         stamp: None,
         hints: vec![NodeId(7), NodeId(8)],
-        old_content: None,
         provenance: None,
     };
     let bytes = encode_record(&record).expect("the value is within the limits");
@@ -195,7 +194,6 @@ fn replica_messages() {
         siblings: Siblings::default(),
         hint_home: Some(NodeId(9)),
         fence: 0,
-        put_at: None,
         is_conditional: false,
     };
     assert_message(
@@ -554,6 +552,7 @@ fn a_cluster_state() {
     assert_eq!(hex(&bytes), CLUSTER);
     assert_eq!(decode_cluster(&bytes), Ok(cluster()));
     let state = MembershipMessage::State {
+        check: None,
         receipt: Receipt::None,
         cluster: Arc::new(cluster()),
         ready: true,
@@ -563,12 +562,31 @@ fn a_cluster_state() {
         &format!("2aa40212a1020a9c02{CLUSTER}1001"),
     );
     let digest = MembershipMessage::Digest {
+        check: None,
         digest: ClusterDigest(0x0102 << 64 | 0x0304),
         ready: false,
     };
     assert_message(
         Message::Membership(digest),
         "2a140a12090201000000000000110403000000000000",
+    );
+}
+
+#[test]
+fn a_question_about_a_disk() {
+    let digest = MembershipMessage::Digest {
+        check: Some(cartwheel_core::message::DiskCheck {
+            question: Some(5),
+            answer: Some(0),
+            is_waiting: true,
+            is_confirmed: false,
+        }),
+        digest: ClusterDigest(0x0102 << 64 | 0x0304),
+        ready: false,
+    };
+    assert_message(
+        Message::Membership(digest),
+        "2a1c0a1a0902010000000000001104030000000000003a06080510001801",
     );
 }
 

@@ -68,7 +68,6 @@ fn values_at_the_limits_are_accepted() {
         last_dot: None,
         stamp: None,
         hints: (0..NODES_MAX as u64).map(NodeId).collect(),
-        old_content: None,
         provenance: None,
     };
     let bytes = encode_record(&full).expect("a record at the limit is accepted");

@@ -183,7 +183,6 @@ fn values_are_slices_of_the_message_they_came_in() {
         siblings: golden::siblings(),
         hint_home: None,
         fence: 0,
-        put_at: None,
         is_conditional: false,
     };
     let bytes = encode_message(&Message::Replica(write));

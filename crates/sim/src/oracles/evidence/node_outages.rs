@@ -121,7 +121,9 @@ impl NodeOutages {
 
         // A first start waits for other nodes, however long they take.
         let is_new = process.starts == 1 && self.is_starting(node);
-        if status.serves() || is_new || self.has_clones {
+        // So does one on a disk that may be too old. The end of the run shows whether that wait ends.
+        let may_wait = process.may_outlive_lease(snapshot.at_ns);
+        if status.serves() || is_new || may_wait || self.has_clones {
             return;
         }
 

@@ -198,7 +198,6 @@ mod tests {
             siblings: state.clone(),
             hint_home: None,
             fence: 0,
-            put_at: None,
             is_conditional: false,
         }
     }

@@ -12,6 +12,7 @@ use cartwheel_core::{Event, Output};
 use crate::oracles::Findings;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// Counts the work that nodes do after the cluster has converged.
 #[derive(Debug, Default)]
@@ -53,6 +54,13 @@ impl RestOracle {
             )
         });
     }
+}
+
+/// Returns whether `output` may only renew the lease of a disk. That is due about ten times per retention.
+pub fn is_renewal(snapshot: &ClusterSnapshot<'_>, node: NodeId, output: &Output) -> bool {
+    matches!(output, Output::Storage(request) if matches!(request.op, StorageOp::SaveCluster { .. }))
+        && snapshot.process(node).may_outlive_lease(snapshot.at_ns)
+        && snapshot.process(node).config.tombstone_retention.is_some()
 }
 
 /// Describes `output` if it is work. Returns `None` if the node only reads data or reports its status.

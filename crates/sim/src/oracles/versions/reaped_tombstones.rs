@@ -117,6 +117,14 @@ impl ReapedTombstones {
             .is_some_and(|known| truth.is_among(write, &known.optional_writes))
     }
 
+    /// Returns whether any node has reaped a tombstone that superseded `write`.
+    pub fn is_reaped(&self, truth: &Truth, key: &Key, write: WriteId) -> bool {
+        self.keys.get(key).is_some_and(|known| {
+            let supersedes = |tombstone| truth.is_among(write, &truth.known_in(tombstone));
+            truth.is_among(write, &known.superseded) || known.partly_reaped.iter().any(supersedes)
+        })
+    }
+
     pub fn has_reaped_after(&self, key: &Key, write: WriteId) -> bool {
         self.keys
             .get(key)

@@ -57,9 +57,19 @@ pub fn pruned_dots(
         return Vec::new();
     }
 
+    // The coordinator has asked the members during this put. A disk that was restored since was a snapshot then.
+    let asked_ns = snapshot
+        .at_ns
+        .saturating_sub(config.request_timeout.as_nanos() as u64);
     let is_stored = |actor: Actor| {
         let mut copies = snapshot
             .remaining()
+            .filter(|process| {
+                process
+                    .disk
+                    .restored_ns
+                    .is_none_or(|restored_ns| restored_ns < asked_ns)
+            })
             .flat_map(|process| [process.disk.read(key), process.disk.durable(key)]);
         copies.any(|copy| has_version_of(copy, actor))
     };

@@ -17,7 +17,6 @@ const LOADED_AT: WallTime = WallTime(1);
 const LOADER: Writer = Writer {
     boot: 0,
     fence: 0,
-    doubt: None,
     has_imported: false,
 };
 

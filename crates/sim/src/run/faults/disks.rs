@@ -122,6 +122,7 @@ impl Simulator<'_> {
         self.note_lost_contents(node);
         self.nodes[node].disk = disk;
         self.nodes[node].disk.is_unnoticed_copy = true;
+        self.nodes[node].disk.restored_ns = Some(self.queue.now());
         self.meter.features.note_disk(node, Feature::OldCopy);
         self.inform(|oracle, snapshot| oracle.on_disk_restored(snapshot, node));
         self.meter.count(Counter::DiskRestores);

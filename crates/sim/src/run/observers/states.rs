@@ -79,7 +79,9 @@ pub(crate) fn situation_of(process: &Process, now_ns: u64) -> Situation {
     };
     if !status.serves() {
         match status.held_back(process.clock.read(now_ns).monotonic) {
-            Some(NotReadyReason::OldCopy { .. }) => return Situation::Yielding,
+            Some(
+                NotReadyReason::OldCopy { .. } | NotReadyReason::AfterPeer { .. } | NotReadyReason::LastCopy,
+            ) => return Situation::Yielding,
             Some(_) => return Situation::Starting,
             None => {}
         }

@@ -3,6 +3,7 @@
 
 use cartwheel_core::Quorum;
 
+use super::cluster::settle;
 use super::faults::ensure_nemesis;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
@@ -10,7 +11,7 @@ use super::small_limits::is_light;
 use super::{pick, tenths};
 use crate::scenario::faults::{Fault, FaultKind, Trait, Trigger};
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
+use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, RequestMix, Span};
 use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
@@ -25,7 +26,15 @@ pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scena
         Span::from_ms(alone_ms),
         FaultKind::Partition { side: vec![node] },
     ));
-    set_w(scenario, Span::from_ms(at_ms + 500), node, 1);
+    // Only the copy keeps that W, so that few writes before the rollback depend on this node.
+    let copied_ms = scenario.fault[0].at.ns() / 1_000_000;
+    set_w(scenario, Span::from_ms(copied_ms - 300), node, 1);
+    set_w(
+        scenario,
+        Span::from_ms(copied_ms + 1),
+        node % scenario.cluster.nodes + 1,
+        2,
+    );
 
     for _ in 0..pick(stream, &[0, 0, 1, 2]) {
         let at = Span::from_ms(at_ms + stream.between(600, alone_ms + 300));
@@ -90,53 +99,87 @@ pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut ScenarioF
     scenario.nemesis = None;
 }
 
-/// Two nodes lose their data long after a copy of their disks, and one or both restart on that. Another node may have
-/// missed the last writes before the copy, and may be cut off while the two accept new ones.
-pub(super) fn draw_beside_complete_copy(stream: &mut Stream, scenario: &mut ScenarioFile) {
+/// Any nodes but one go back to copies of their disks from before the retention, or lose them, in a cluster of any size
+/// and N. The remaining one may have missed the last writes before the copy, and may be cut off when the others return.
+pub(super) fn draw_old_snapshots(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let has_deletes = matches!(scenario.workload.kind, KindSpec::Cart { .. });
-    if stream.below(20) != 0 || !has_deletes || !is_light(scenario) {
+    if stream.below(10) != 0 || !has_deletes || !is_light(scenario) {
         return;
     }
 
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
-    let cluster = &mut scenario.cluster;
-    speed_up(cluster);
-    cluster.gossip_interval = Span::from_ms(100);
-    cluster.reap_after = Span::from_ms(100);
-    cluster.tombstone_retention = Some(Span::from_ms(300));
-    cluster.hints = stream.below(2) == 0;
+    let nodes = pick(stream, &[2, 3, 3, 3, 4, 5, 5, 7, 10]);
+    let n = pick(stream, &[1, 2, 3, 3, 3, 5]).min(nodes as u8);
+    scenario.disk.slow = None;
     scenario.workload.delete = tenths(3);
     scenario.workload.keys = 60;
 
-    let lasts = Span::from_ms(100);
-    let mut nodes = vec![1, 2];
-    let cut_off_third = |from_ms, for_ms| {
+    let cluster = &mut scenario.cluster;
+    speed_up(cluster);
+    cluster.nodes = nodes;
+    cluster.n = n;
+    cluster.r = QuorumSpec(Quorum::Count(n / 2 + 1));
+    cluster.w = cluster.r;
+    cluster.gossip_interval = Span::from_ms(100);
+    cluster.reap_after = Span::from_ms(100);
+    cluster.tombstone_retention = Some(Span::from_ms(pick(stream, &[300, 300, 1_500])));
+    cluster.hints = stream.below(2) == 0;
+    cluster.keeps_inventory = Some(true);
+    // Without hints, a fallback's copy waits for the scan of its partition.
+    scenario.settle = Span::from_ns(4 * settle(cluster).ns());
+
+    let at_ms = stream.between(4_000, 7_000);
+    draw_returns(stream, scenario, at_ms);
+    scenario.fault.sort_by_key(|fault| fault.at);
+    scenario.nemesis = None;
+    scenario.duration = Span::from_ms(at_ms + 3_000);
+}
+
+fn draw_returns(stream: &mut Stream, scenario: &mut ScenarioFile, at_ms: u64) {
+    let ClusterSpec { nodes, n, .. } = scenario.cluster;
+    let hit = if n > 1 && stream.below(4) != 0 {
+        stream.between(1, u64::from(n) - 1) as u32
+    } else {
+        stream.between(1, u64::from(nodes) - 1) as u32
+    };
+    let cut_off_others = |from_ms, for_ms| {
+        let side = (hit + 1..=nodes).collect();
         Fault::lasting(
             Span::from_ms(from_ms),
             Span::from_ms(for_ms),
-            FaultKind::Partition { side: vec![3] },
+            FaultKind::Partition { side },
         )
     };
-    scenario.fault.push(Fault::lasting(
-        Span::from_ms(2_000),
-        lasts,
-        FaultKind::CopyStopped { nodes: nodes.clone() },
-    ));
+
+    let lasts = Span::from_ms(100);
+    let mut copied = Vec::from_iter(1..=hit);
+    let copy = FaultKind::CopyStopped {
+        nodes: copied.clone(),
+    };
+    scenario
+        .fault
+        .push(Fault::lasting(Span::from_ms(2_000), lasts, copy));
     if stream.below(2) == 0 {
-        scenario.fault.push(cut_off_third(1_200, 1_000));
+        scenario.fault.push(cut_off_others(1_200, 1_000));
     }
 
-    // Both disks are lost at once, so the writes before that need a third copy.
-    set_w(scenario, Span::from_ms(2_300), 3, 3);
-    let at_ms = stream.between(4_000, 7_000);
+    // The disks are lost at once, so a write survives only if all its homes have it, and one of them is spared.
+    set_w(scenario, Span::from_ms(2_300), nodes, n);
+    if hit >= n.into() {
+        scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
+    }
+
     let at = Span::from_ms(at_ms);
-    if stream.below(3) == 0 {
-        nodes.pop();
-        scenario.fault.push(Fault::new(at, lasts, 2, FaultKind::WipeDisk));
-    } else if stream.below(2) == 0 {
+    if hit > 1 && stream.below(3) == 0 {
+        copied.pop();
         scenario
             .fault
-            .push(cut_off_third(at_ms, stream.between(1_500, 3_000)));
+            .push(Fault::new(at, lasts, hit, FaultKind::WipeDisk));
+    }
+    if stream.below(2) == 0 {
+        scenario
+            .fault
+            .push(cut_off_others(at_ms, stream.between(1_500, 3_000)));
         for _ in 0..stream.below(2) {
             let at = Span::from_ms(at_ms + stream.between(600, 2_000));
             scenario.fault.push(draw_stop(stream, at, lasts, 1));
@@ -144,29 +187,16 @@ pub(super) fn draw_beside_complete_copy(stream: &mut Stream, scenario: &mut Scen
     }
     scenario
         .fault
-        .push(Fault::lasting(at, lasts, FaultKind::RollBack { nodes }));
-
-    scenario.fault.sort_by_key(|fault| fault.at);
-    scenario.nemesis = None;
-    scenario.duration = Span::from_ms(at_ms + 3_000);
+        .push(Fault::lasting(at, lasts, FaultKind::RollBack { nodes: copied }));
 }
 
 /// A node leaves the cluster after its disk was copied, and later accepts unreplicated writes on that copy.
 pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut ScenarioFile) {
     draw_unreplicated_writes(stream, scenario);
-    if let [
-        Fault {
-            at,
-            kind: FaultKind::CopyStopped { nodes },
-            ..
-        },
-        ..,
-    ] = &scenario.fault[..]
-    {
-        let at = Span::from_ns(at.ns() + Span::from_ms(150).ns());
-        scenario
-            .fault
-            .insert(1, Fault::on(at, nodes[0], FaultKind::Leave));
+    if let Some((copied_ns, node)) = scenario.fault.iter().find_map(disk_copy) {
+        let at = Span::from_ns(copied_ns + Span::from_ms(150).ns());
+        scenario.fault.push(Fault::on(at, node, FaultKind::Leave));
+        scenario.fault.sort_by_key(|fault| fault.at);
     }
 }
 

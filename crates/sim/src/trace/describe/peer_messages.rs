@@ -276,7 +276,8 @@ fn report(message: &ReportMessage) -> Summary {
 fn gossip(message: &MembershipMessage) -> Summary {
     let readiness = |ready: bool| if ready { "" } else { ", not serving yet" };
     match message {
-        MembershipMessage::Digest { digest, ready } | MembershipMessage::Greeting { digest, ready, .. } => {
+        MembershipMessage::Digest { digest, ready, .. }
+        | MembershipMessage::Greeting { digest, ready, .. } => {
             let text = short_digest(digest.0) + readiness(*ready);
             Summary::new(MessageKind::GossipDigest, text)
         }

@@ -105,7 +105,7 @@ impl Get {
                 siblings,
                 hint_home: None,
                 policy: self.policy,
-                writer: Some(cx.startup.writer(cx.env, &key)),
+                writer: Some(cx.writer()),
             };
             cx.apply(key, update, UpdateWaiter::Ignored);
         } else {

@@ -5,7 +5,7 @@
 //! The second half is [`HintDelivery`](crate::machines::hinted_handoff::HintDelivery).
 
 use super::Puts;
-use super::running::{NewState, Put};
+use super::running::Put;
 use crate::env::cx::Cx;
 use crate::env::waiters::UpdateWaiter;
 use crate::io::quorum::Role;
@@ -61,14 +61,12 @@ impl Put {
     fn local_hint(&self, cx: &Cx, home: NodeId) -> Update {
         let me = cx.me();
         match &self.new_state {
-            Some(NewState { siblings, .. }) if self.local_write.ticket.is_none() || home == me => {
-                Update::Merge {
-                    siblings: siblings.clone(),
-                    hint_home: (home != me).then_some(home),
-                    policy: cx.policy(&self.request.key),
-                    writer: Some(cx.startup.writer(cx.env, &self.request.key)),
-                }
-            }
+            Some(state) if self.local_write.ticket.is_none() || home == me => Update::Merge {
+                siblings: state.siblings.clone(),
+                hint_home: (home != me).then_some(home),
+                policy: cx.policy(&self.request.key),
+                writer: Some(state.writer(cx)),
+            },
             _ => Update::AddHint { home },
         }
     }
@@ -166,16 +164,16 @@ impl Puts {
     /// record off in the meantime.
     pub fn on_record_missing(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
         let Some(put) = self.running.get(&op) else { return };
-        let Some(NewState { siblings, .. }) = &put.new_state else {
+        let Some(state) = &put.new_state else {
             self.on_hint_failed(cx, op, home);
             return;
         };
 
         let merge = Update::Merge {
-            siblings: siblings.clone(),
+            siblings: state.siblings.clone(),
             hint_home: Some(home),
             policy: cx.policy(&put.request.key),
-            writer: Some(cx.startup.writer(cx.env, &put.request.key)),
+            writer: Some(state.writer(cx)),
         };
         cx.apply(put.request.key.clone(), merge, UpdateWaiter::PutHint { op, home });
     }

@@ -47,11 +47,6 @@ impl Puts {
             return Err(cx.overloaded_error(Overload::Storage));
         }
 
-        // If this disk may get the only copy, that must be on record in case it proves to be out of date.
-        cx.startup
-            .record_write_quorum(cx.env.boot.number, request.needs.total);
-        cx.startup
-            .record_import(cx.env.boot.number, &request.key, &siblings);
         self.merge(cx, caller, request, siblings);
         Ok(())
     }

@@ -42,15 +42,12 @@ impl Put {
         let needs = self.request.needs;
         let serves_caller = self.callers.iter().any(|waiting| needs.implies(waiting.needs));
 
-        // A node with the only copy must first record that on disk, so that it never discards the disk as stale
-        // without sending the write to its peers.
-        let awaits_rescue_note = (self.tally.by() == [cx.me()]
-            && cx.startup.holds_back_unreplicated_writes())
-            || (self.tally.by().contains(&cx.me()) && cx.startup.is_saving_doubt());
+        // After a crash, data without a cluster state would look like the remains of a damaged store.
+        let awaits_first_save = self.tally.by() == [cx.me()] && !cx.startup.has_saved_state();
 
         if self.request.has_lower_n(cx) || !serves_caller {
             Step::Restart
-        } else if awaits_rescue_note {
+        } else if awaits_first_save {
             Step::Wait
         } else if self.awaits_homes(cx) {
             Step::WaitForHomes

@@ -273,7 +273,7 @@ impl PutRequest {
             flaw: cx.env.config.flaw,
             bytes_max,
             kept_ids: request_ids_to_keep(cx, &self.write, hint_home),
-            writer: Some(cx.startup.writer(cx.env, &self.key)),
+            writer: Some(cx.writer()),
         }
     }
 }

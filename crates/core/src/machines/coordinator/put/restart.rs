@@ -41,8 +41,6 @@ impl Puts {
 
         if let Some(needs) = put.next_needs() {
             put.request.needs = needs;
-            // The new W may leave the only copy on this disk, which must be on record.
-            cx.startup.record_write_quorum(cx.env.boot.number, needs.total);
         }
 
         let callers = core::mem::take(&mut put.callers);
@@ -79,7 +77,7 @@ impl Puts {
             siblings: state.siblings.clone(),
             hint_home,
             policy: put.policy,
-            writer: Some(cx.startup.writer(cx.env, &put.request.key)),
+            writer: Some(state.writer(cx)),
         };
         cx.apply(put.request.key.clone(), update, UpdateWaiter::Put(op));
         put.send_state(cx, op, state);

@@ -15,8 +15,9 @@ use crate::io::message::{Message, ReplicaMessage};
 use crate::io::quorum::{HomeSet, Needs, Role, Shortfall, Tally};
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId, RequestId};
+use crate::model::record::Writer;
 use crate::model::ring::{Placement, RingVersion};
-use crate::model::time::{Instant, WallTime};
+use crate::model::time::Instant;
 use crate::model::version::{Dot, Policy, Siblings};
 
 #[derive(Debug)]
@@ -63,12 +64,11 @@ pub(super) struct NewState {
 }
 
 impl NewState {
-    fn written_at(&self) -> Option<WallTime> {
-        let mut versions = self.siblings.versions().iter();
-        let version = versions.find(|version| Some(version.dot) == self.dot);
-        // A later write may have replaced the version, and then stands in for it.
-        let replacing = || self.dot.and(self.siblings.latest_time());
-        version.map(|version| version.written_at).or_else(replacing)
+    pub fn writer(&self, cx: &Cx) -> Writer {
+        Writer {
+            has_imported: self.dot.is_none(),
+            ..cx.writer()
+        }
     }
 }
 
@@ -140,9 +140,6 @@ impl Put {
     }
 
     pub fn send_state(&mut self, cx: &mut Cx, op: OpId, state: NewState) {
-        if let Some(written_at) = state.written_at() {
-            cx.startup.extend_doubt_to(written_at);
-        }
         self.resend = Backoff::after_sending(cx, &state.siblings);
         self.new_state = Some(state);
         self.sent_at = cx.time();
@@ -173,7 +170,6 @@ impl Put {
             siblings: state.siblings.clone(),
             hint_home,
             fence: cx.env.cluster.fence,
-            put_at: state.written_at(),
             is_conditional: self.request.is_conditional(),
         };
         cx.send(to, Message::Replica(write));
@@ -224,8 +220,8 @@ impl Put {
 
     /// Acknowledges the write. Callers that need a stronger quorum keep waiting.
     pub fn acknowledge(&mut self, cx: &mut Cx, answer: &Answer) {
-        if self.request.needs.total == 1 && self.local_write.ticket.is_some() && answer.by == [cx.me()] {
-            cx.startup.assert_can_rescue();
+        if answer.by == [cx.me()] {
+            cx.startup.note_lone_write();
         }
 
         // During a ring change, each set of homes has its own quorum.

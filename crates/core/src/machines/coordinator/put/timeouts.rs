@@ -114,9 +114,8 @@ impl Puts {
         }
     }
 
-    /// Sends the acknowledgements that [`Startup`](crate::env::startup::Startup) was holding back until the node
-    /// had saved that it may have the only copy of some writes.
-    pub fn on_unreplicated_writes_saved(&mut self, cx: &mut Cx) {
+    /// Sends the acknowledgements that have waited for a new disk's first cluster state.
+    pub fn on_first_save(&mut self, cx: &mut Cx) {
         for op in self.running.iter().map(|(op, _)| *op).collect::<Vec<_>>() {
             self.advance(cx, op);
         }
