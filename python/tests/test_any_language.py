@@ -131,3 +131,6 @@ def test_keep_going_runs_every_seed_and_saves_one_failure_of_each_kind():
     result = fuzz("fails", "--keep-going", "--shrink=1s", env={**os.environ, "CARTWHEEL_SEEDS": "4"})
     assert result.returncode == 1 and "of 4 seeds failed, in 1 way." in result.stdout, result
     assert len(list(Path("fuzz-failures").iterdir())) == 1
+
+    again = fuzz("fails", "--keep-going", "--shrink=1s")
+    assert again.returncode == 1 and "of 3 seeds failed, in 1 way." in again.stdout, again

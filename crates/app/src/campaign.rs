@@ -192,10 +192,22 @@ fn replay_or_search(subject: &dyn Subject, settings: &Settings) -> Result<Summar
     }
 
     let plan = settings.plan()?;
-    let saved = run_saved(subject, settings)?;
-    let mut summary = campaign.progress.during(|| campaign.search(&plan))?;
-    summary.saved = saved;
-    Ok(summary)
+    let search = || campaign.progress.during(|| campaign.search(&plan));
+    match run_saved(subject, settings) {
+        Ok(saved) => {
+            let mut summary = search()?;
+            summary.saved = saved;
+            Ok(summary)
+        }
+        Err(mut failure) => {
+            if settings.keeps_going
+                && let Err(others) = search()
+            {
+                failure.story = format!("{}\n\n{}", failure.story, others.story);
+            }
+            Err(failure)
+        }
+    }
 }
 
 /// Names the keys of a user's scenario file that only the built-in workloads use.

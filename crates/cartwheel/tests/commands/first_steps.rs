@@ -175,6 +175,6 @@ fn commands_share_one_grammar() {
     assert!(
         attempt(text, "fuzz s.toml --seeds fresh --budget 300ms")
             .1
-            .contains("--budget ended")
+            .contains("the time budget ended")
     );
 }

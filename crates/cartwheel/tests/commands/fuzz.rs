@@ -195,7 +195,7 @@ fn each_output_says_how_many_seeds_were_run_before_the_budget_ended() {
         assert_eq!(output.status.code(), Some(0));
         text(output.stdout)
     };
-    let note = "--budget ended the campaign after 1 of 9223372036854775807 seeds";
+    let note = "the time budget ended the campaign after 1 of 9223372036854775807 seeds";
     let printed = run(&["--github"]);
     let result = format!("result no failure in 1 seed of {FILE} stopped {note} ");
     assert!(unwrapped(&printed).starts_with(&result), "{printed}");

@@ -330,11 +330,18 @@ fn assert_has_data_types_and_expiry(node: &Node) {
     read("counters", "b", "expired", 3);
 }
 
+/// Data of this age waits for the other member.
+fn start_alone(node: &mut Node) {
+    node.start();
+    node.wait_until_logged("it waits for n2");
+    node.cluster_command_output(&["force-start"]);
+}
+
 fn open_data(format: &str, check: fn(&Node)) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = node(&dir);
     unpack(&format!("{format}/data.tar.gz"), node.dir());
-    node.start();
+    start_alone(&mut node);
     check(&node);
 }
 
@@ -352,7 +359,7 @@ fn restore_backup(format: &str, check: fn(&Node)) {
         .output();
     let restored = restored.expect("the binary");
     assert!(restored.status.success(), "{restored:?}");
-    node.start();
+    start_alone(&mut node);
     check(&node);
 }
 

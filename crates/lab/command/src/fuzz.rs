@@ -83,7 +83,8 @@ pub struct Args {
     triage: Duration,
     #[command(flatten)]
     why: WhyArgs,
-    /// Write a JUnit report with one test case per failing seed and one for the whole campaign.
+    /// Write a JUnit report with one test case per failing seed and one for the whole campaign. Your own program
+    /// gets one test case in all.
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
     /// Write the first failing run, after shrinking, as an HTML page that opens at its cause.
@@ -211,7 +212,7 @@ impl Args {
     }
 
     pub fn request(&self) -> Request {
-        let is_fresh = matches!(self.seeds, Some(Seeds::Fresh));
+        let is_fresh = matches!(self.seeds, Some(Seeds::Fresh)) || cartwheel_campaign::wants_fresh_seeds();
         Request {
             seeds: match &self.seeds {
                 Some(Seeds::Range(range)) => range.clone(),

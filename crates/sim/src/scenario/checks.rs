@@ -9,7 +9,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{PREFERENCE_LIST_MAX, Ring};
 use cartwheel_core::version::RETRIES_MIN;
-use cartwheel_core::{InvalidRequest, PUTS_MIN, Quorum, ReapLimits};
+use cartwheel_core::{ConfigError, InvalidRequest, Key, PUTS_MIN, Quorum, ReapLimits};
 
 use super::key_error::{KeyError, beyond_limit, invalid};
 use super::{DiskSpec, Span};
@@ -18,6 +18,7 @@ use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
 
 const NODES_MAX: u32 = 1_000;
+const CLOCK_JUMP_MS_MAX: u64 = 100 * 365 * 86_400_000;
 
 impl ScenarioFile {
     /// Returns the highest N that the cluster can reach.
@@ -58,6 +59,7 @@ impl ScenarioFile {
             let every = self.judge_every;
             return invalid("judge_every", format!("{every}; allowed: 0s, or 100ms or more"));
         }
+        self.check_node_config()?;
         check_positive("duration", self.duration)?;
         check_positive("settle", self.settle)
     }
@@ -123,7 +125,6 @@ impl ScenarioFile {
         for &weight in &cluster.weights {
             check_nonzero("cluster.weights", weight.into())?;
         }
-        check_nonzero("cluster.suspect_after", cluster.suspect_after.into())?;
         check_range(
             "cluster.spares",
             cluster.spares,
@@ -141,7 +142,6 @@ impl ScenarioFile {
         check_interval("cluster.request_timeout", cluster.request_timeout)?;
         check_interval("cluster.replica_timeout", cluster.replica_timeout)?;
 
-        check_nonzero("cluster.hint_bytes_max", cluster.hint_bytes_max)?;
         if let Some(bytes) = cluster.siblings_bytes_max {
             check_nonzero("cluster.siblings_bytes_max", bytes)?;
         }
@@ -150,6 +150,16 @@ impl ScenarioFile {
         }
 
         self.check_background_work()
+    }
+
+    /// Refuses the settings with which a node would not start.
+    fn check_node_config(&self) -> Result<(), KeyError> {
+        let ring = Ring::new(&[NodeId(1)], self.cluster.partitions, 1).expect("the partitions were checked");
+        match self.node_config(ring).validate() {
+            Ok(()) => Ok(()),
+            Err(ConfigError::Zero { name }) => check_nonzero(&format!("cluster.{name}"), 0),
+            Err(error) => invalid("cluster", error.to_string()),
+        }
     }
 
     fn check_background_work(&self) -> Result<(), KeyError> {
@@ -461,19 +471,37 @@ impl ScenarioFile {
                     None,
                 )?;
             }
-            FaultKind::Reshare { weight, .. } => check_nonzero(".reshare.weight", (*weight).into())?,
-            FaultKind::LateLink { percent, .. } => {
-                check_range(".late_link.percent", *percent, 1..=100, None)?;
-            }
-            FaultKind::NarrowLink { kib, .. } => check_nonzero(".narrow_link.kib", (*kib).into())?,
-            FaultKind::SlowNode { factor } => check_nonzero(".slow_node.factor", (*factor).into())?,
-            FaultKind::ReadErrors { one_in: 0 } | FaultKind::WriteErrors { one_in: 0 } => {
-                return invalid("", "one_in 0; allowed: 1 or more");
-            }
-            _ => {}
+            other => check_ranges(other)?,
         }
         Ok(())
     }
+}
+
+fn check_ranges(fault: &FaultKind) -> Result<(), KeyError> {
+    match fault {
+        FaultKind::Reshare { weight, .. } => check_nonzero(".reshare.weight", (*weight).into())?,
+        FaultKind::LateLink { percent, .. } => {
+            check_range(".late_link.percent", *percent, 1..=100, None)?;
+        }
+        FaultKind::NarrowLink { kib, .. } => check_nonzero(".narrow_link.kib", (*kib).into())?,
+        FaultKind::SlowNode { factor } => check_nonzero(".slow_node.factor", (*factor).into())?,
+        FaultKind::ReadErrors { one_in: 0 }
+        | FaultKind::WriteErrors { one_in: 0 }
+        | FaultKind::SyncErrors { one_in: 0 } => {
+            return invalid("", "one_in 0; allowed: 1 or more");
+        }
+        FaultKind::ClockJump { by_ms } if by_ms.unsigned_abs() > CLOCK_JUMP_MS_MAX => {
+            return invalid(".clock_jump.by_ms", format!("{by_ms}; allowed: up to 100 years"));
+        }
+        FaultKind::SetType { name, .. } if name.is_empty() || name.as_bytes() == Key::DEFAULT_TYPE => {
+            return invalid(
+                ".set_type.name",
+                format!("{name:?}; allowed: the name of a new type"),
+            );
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Checks that `value` is in `range`. `limit` names the setting that determines the end of the range.

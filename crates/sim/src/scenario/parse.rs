@@ -277,6 +277,37 @@ think = { fixed = { value = "5ms" } }
     }
 
     #[test]
+    fn values_that_no_run_can_use_are_refused() {
+        let zero = error_after("nodes = 3", "nodes = 3\npast_entries_max = 0");
+        assert!(
+            zero.ends_with("cluster.past_entries_max: 0; allowed: 1 or more"),
+            "{zero}"
+        );
+
+        for (fault, expected) in [
+            (
+                "clock_jump = { at = '1s', node = 1, by_ms = 9223372036854775807 }",
+                "100 years",
+            ),
+            (
+                "sync_errors = { at = '1s', lasts = '1s', node = 1, one_in = 0 }",
+                "1 or more",
+            ),
+            (
+                "partial_partition = { at = '1s', lasts = '1s', pairs = [[1, 2, 3]] }",
+                "two nodes",
+            ),
+            (
+                "set_type = { at = '1s', node = 1, name = 'default', step = 'create' }",
+                "a new type",
+            ),
+        ] {
+            let error = error_after("[workload", &format!("[[fault]]\n{fault}\n[workload"));
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
     fn each_error_is_one_line_with_the_location_and_the_allowed_values() {
         let negative = error_after("5ms", "-5ms");
         assert_eq!(

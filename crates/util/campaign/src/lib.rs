@@ -6,6 +6,6 @@ mod plan;
 mod runner;
 mod shard;
 
-pub use plan::{Plan, Request, time_since_deadline};
+pub use plan::{Plan, Request, time_since_deadline, wants_fresh_seeds};
 pub use runner::{FailurePolicy, SeedResult, run_seeds};
 pub use shard::{Shard, parse_seeds, parse_shard};

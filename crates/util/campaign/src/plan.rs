@@ -110,6 +110,11 @@ impl Plan {
     }
 }
 
+/// Returns whether the environment asks for fresh seeds.
+pub fn wants_fresh_seeds() -> bool {
+    std::env::var(SEEDS).is_ok_and(|text| text.trim() == "fresh")
+}
+
 /// Returns how long ago the job's deadline was, or zero.
 pub fn time_since_deadline() -> Duration {
     let deadline = std::env::var(DEADLINE)

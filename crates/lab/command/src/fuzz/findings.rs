@@ -229,7 +229,7 @@ impl<'a> Findings<'a> {
     pub fn stop_reason(&self) -> Option<String> {
         let seeds = self.seeds();
         Some(match self.stopped_by? {
-            StopReason::Budget => format!("--budget ended the campaign after {seeds}"),
+            StopReason::Budget => format!("the time budget ended the campaign after {seeds}"),
             StopReason::Signal => {
                 format!(
                     "the campaign was stopped by {} after {seeds}",

@@ -274,7 +274,10 @@ pub(super) fn config(g: &mut Gen) -> Config {
         ..Config::new(node(g), ring(g))
     };
     for setting in Config::SETTINGS {
-        (setting.set)(&mut config, option(g, any));
+        let number = option(g, any);
+        if number > Some(0) || setting.is_optional || setting.range().contains(&0) {
+            (setting.set)(&mut config, number);
+        }
     }
     config
 }

@@ -58,6 +58,7 @@ macro_rules! choice {
     ) => {
         const _: () = {
             const ONEOF: u64 = (0 $($(| 1 << $tag)+)+ $($(| 1 << $other)+)?) & !(0 $($(| 1 << $beside)+)?);
+            assert!(0 $($(+ (1 << $tag & ONEOF))+)+ $($(+ (1 << $other))+)? == ONEOF, "two variants have the same number");
 
             impl $crate::codec::Layout for $type {
                 fn put_fields(&self, out: &mut $crate::codec::Writer) {
@@ -129,6 +130,7 @@ macro_rules! put_field {
 /// Declares a variable for each field.
 macro_rules! read_fields {
     ($fields:ident, $($tag:literal $field:tt $(as $form:ident)?),+ $(,)?) => {
+        const { assert!(0u128 $(+ (1 << $tag))+ == 0 $(| 1 << $tag)+, "two fields have the same number") };
         $(read_field!($fields, $tag $field $(as $form)?);)+
     };
 }

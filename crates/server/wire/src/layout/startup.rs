@@ -15,6 +15,17 @@ use crate::codec::{
 const REPAIRS_OFF: u32 = 35;
 const HEDGE_AFTER: u32 = 41;
 
+const _: () = {
+    // The fields up to 10 are spelled out below.
+    let mut taken: u128 = 0x7ff | 1 << REPAIRS_OFF | 1 << HEDGE_AFTER;
+    let mut settings = Config::SETTINGS;
+    while let [setting, rest @ ..] = settings {
+        assert!(taken >> setting.tag & 1 == 0, "two settings have the same tag");
+        taken |= 1 << setting.tag;
+        settings = rest;
+    }
+};
+
 // The policy of a planted bug is omitted, because no real node uses it.
 codes!(Policy, "policy", { 1 Self::KeepSiblings, 2 Self::LastWriteWins, 3 Self::OneValue });
 
@@ -72,7 +83,11 @@ impl Layout for Config {
             ..Self::new(node, ring)
         };
         for setting in Self::SETTINGS {
-            (setting.set)(&mut config, fields.get(setting.tag)?);
+            // A number that cannot be 0 is missing only if the recording is older than the setting.
+            let number = fields.get::<Option<u64>>(setting.tag)?;
+            if number.is_some() || setting.is_optional || setting.range().contains(&0) {
+                (setting.set)(&mut config, number);
+            }
         }
         Ok(config)
     }

@@ -136,7 +136,10 @@ fault_kinds! {
     /// Messages in one direction are lost. The other direction works.
     OneWay for lasts { from: Vec<u32>, to: Vec<u32> }: [], format!("{} cannot reach {}", names(from), names(to));
     /// The nodes of each pair cannot communicate with each other, but may both reach a third node.
-    PartialPartition for lasts { pairs: Vec<[u32; 2]> }: [], format!("{} is cut", links(pairs));
+    PartialPartition for lasts {
+        #[serde(deserialize_with = "pairs")]
+        pairs: Vec<[u32; 2]>,
+    }: [], format!("{} is cut", links(pairs));
     /// Replies to reads and writes are lost. All other messages arrive.
     DropAcks for lasts { from: Vec<u32>, to: Vec<u32> }: [],
         format!("replies from {} to {} are lost", names(from), names(to));
@@ -282,4 +285,13 @@ fault_kinds! {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         dead: Vec<u32>,
     }: [ChangesMembers, DestroysNodes, LosesData], "a change is cancelled".into();
+}
+
+/// TOML would ignore the excess items of an array.
+fn pairs<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<[u32; 2]>, D::Error> {
+    let pair = |nodes: Vec<u32>| {
+        <[u32; 2]>::try_from(nodes)
+            .map_err(|nodes| serde::de::Error::invalid_length(nodes.len(), &"two nodes"))
+    };
+    Vec::deserialize(deserializer)?.into_iter().map(pair).collect()
 }
