@@ -7,6 +7,7 @@
 
 mod availability;
 mod data_types;
+mod failures;
 mod service;
 #[cfg(test)]
 mod tests;

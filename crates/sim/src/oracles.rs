@@ -91,6 +91,7 @@ use self::versions::no_undo::UndoOracle;
 use self::versions::once_per_request::OncePerRequestOracle;
 use self::versions::reaped_tombstones::ReapedTombstones;
 use self::versions::siblings::SiblingOracle;
+use crate::run::standstill;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
@@ -152,7 +153,7 @@ pub(crate) struct Oracle {
 
     // Repair
     handoff: HandoffOracle,
-    hints: HintOracle,
+    hints: Option<HintOracle>,
     hints_suffice: HintsSufficeOracle,
     pub rest: RestOracle,
     retention: RetentionOracle,
@@ -179,7 +180,7 @@ impl Oracle {
             once_per_request: OncePerRequestOracle::new(scenario),
             retention: RetentionOracle::new(scenario),
             settled_ring: SettledRing::new(scenario.cluster.n),
-            hints: HintOracle::new(DeliveryLimit::of(scenario)),
+            hints: (!scenario.standstill).then(|| HintOracle::new(DeliveryLimit::of(scenario))),
             data_types: DataTypeOracle::new(scenario),
             undo: UndoOracle::new(scenario),
             expiry: ExpiryOracle::new(scenario),
@@ -193,6 +194,11 @@ impl Oracle {
     /// Returns whether a fault has ever given `node` a reason to doubt its disk.
     pub fn may_lack_data(&self, node: NodeId) -> bool {
         self.known.losses.has_lost(node) || self.in_doubt.contains(node)
+    }
+
+    /// Returns whether the clients' ground truth covers `key`.
+    fn is_of_workload(&self, key: &Key) -> bool {
+        !self.ledger.owns(key) && !standstill::is_probed(key)
     }
 
     pub fn reaped_tombstones(&self) -> &ReapedTombstones {

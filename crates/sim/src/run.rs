@@ -21,6 +21,7 @@ pub(crate) mod links;
 pub(crate) mod observers;
 mod operator;
 pub mod replay;
+pub(crate) mod standstill;
 mod storage;
 mod verdict;
 
@@ -38,6 +39,7 @@ use self::observers::meter::Meter;
 use self::observers::recorder::Recorder;
 pub use self::observers::{NodeStep, Observers, StepCause, Totals};
 use self::operator::Operator;
+use self::standstill::Standstill;
 use self::verdict::Evidence;
 use crate::oracles::Oracle;
 use crate::report::experiment::figures_of;
@@ -150,6 +152,7 @@ pub(crate) struct Simulator<'a> {
     host: Option<Box<Host<'a>>>,
     operator: Operator,
     faults: Faults,
+    standstill: Standstill,
     rest: RestPhase,
     oracle: Oracle,
     checkpoints: Checkpoints,
@@ -182,6 +185,7 @@ impl<'a> Simulator<'a> {
             host: None,
             operator: Operator::new(scenario),
             faults: Faults::new(scenario, streams),
+            standstill: Standstill::default(),
             rest: RestPhase::new(&scenario.disk),
             oracle: Oracle::new(scenario),
             checkpoints: Checkpoints::default(),
@@ -234,11 +238,12 @@ impl<'a> Simulator<'a> {
 
         let mut end_ns = self.scenario.duration.ns() + self.scenario.settle.ns();
         while let Some(at_ns) = self.queue.next_time() {
-            let may_extend = at_ns > end_ns && self.scenario.settles_while_progressing();
+            let standstill_ns = self.standstill.length_ns(at_ns);
+            let may_extend = at_ns > end_ns + standstill_ns && self.scenario.settles_while_progressing();
             if may_extend && self.rest.try_extend(self.meter.repairs()) {
                 end_ns += self.scenario.settle.ns();
             }
-            if self.stops_before(at_ns, end_ns) {
+            if self.stops_before(at_ns, end_ns + standstill_ns) {
                 break;
             }
 
@@ -354,7 +359,9 @@ impl<'a> Simulator<'a> {
             Event::NemesisFault => self.inject_random_fault(),
             Event::CoincidingFault { node, peer, hazard } => self.inject_coinciding_fault(node, peer, hazard),
             Event::FaultEnd(end) => self.end_fault(end),
+            Event::AllFaultsEnd if self.scenario.standstill && self.host.is_none() => self.begin_standstill(),
             Event::AllFaultsEnd => self.end_all_faults(),
+            Event::CheckStandstill => self.check_standstill(),
             Event::CheckConvergence => self.check_convergence(),
             Event::CopyDisks => self.copy_disks(),
             Event::StartOver { node, start } => self.start_over(node, start),

@@ -418,6 +418,8 @@ fn a_retired_node_is_refused_until_its_name_joins_again() {
 #[ignore = "second tier: slow"]
 fn a_removed_node_hands_over_its_writes_but_learns_no_password() {
     let mut shop = Shop::start(4);
+    // This returns once n4 has saved a cluster state.
+    shop.run("admin security add-user carol password=tea --from 127.0.0.1/32");
     shop.members[3].node.kill();
     shop.run("cluster remove n4");
     wait_until("the removal is committed", || {

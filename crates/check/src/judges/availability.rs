@@ -135,6 +135,14 @@ impl<'a> Case<'a> {
         case.with_enough_nodes()
     }
 
+    pub fn is_too_large(&self) -> bool {
+        self.failure.kind == ErrorKind::TooLarge
+    }
+
+    pub fn ended_ns(&self) -> u64 {
+        self.attempt.ended_ns
+    }
+
     /// Returns the first exemption that explains the failure, or `None` if the failure is a violation.
     pub fn excuse(&self) -> Option<Exemption> {
         if let Some(limit) = self.failure.limit.filter(|limit| self.can_follow_from(*limit)) {

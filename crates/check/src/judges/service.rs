@@ -2,6 +2,7 @@
 
 use super::Tally;
 use super::availability::{Case, Timetables};
+use super::failures::Failures;
 use crate::internals::{Load, ServiceLog};
 use crate::judgement::{CheckResult, Judgement, Service};
 use crate::observations::Observations;
@@ -34,6 +35,7 @@ fn check_gets(observations: &Observations, log: &ServiceLog, judgement: &mut Jud
         ..Tally::default()
     };
 
+    let mut failures = Failures::new(observations);
     for get in &log.failed_gets {
         let case = match Case::of_get(&timetables, get) {
             Ok(case) => case,
@@ -44,18 +46,16 @@ fn check_gets(observations: &Observations, log: &ServiceLog, judgement: &mut Jud
         };
 
         gets.cases += 1;
-        match case.excuse() {
-            Some(exemption) => judgement.exempt(exemption, 1),
-            None => {
-                let facts = Violation::of(ViolationKind::FailedRequest)
-                    .key(&get.key)
-                    .node(get.attempt.node)
-                    .at_ns(get.attempt.ended_ns);
-                gets.report(Service::Readable, facts, || {
-                    format!("a get of {}: {}", get.key, case.explain())
-                });
-            }
-        }
+        failures.add(&case, judgement, || {
+            let facts = Violation::of(ViolationKind::FailedRequest)
+                .key(&get.key)
+                .node(get.attempt.node)
+                .at_ns(get.attempt.ended_ns);
+            (facts, format!("a get of {}: {}", get.key, case.explain()))
+        });
+    }
+    for (facts, sentence) in failures.violations(gets.cases, judgement) {
+        gets.report(Service::Readable, facts, || sentence);
     }
 
     let why = (gets.cases == 0).then_some("no get was sent while enough nodes were reachable");

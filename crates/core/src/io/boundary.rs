@@ -168,6 +168,7 @@ impl AdminOp {
                 | Self::Plan
                 | Self::Commit { .. }
                 | Self::Cancel { .. }
+                | Self::ForceStart
         )
     }
 }

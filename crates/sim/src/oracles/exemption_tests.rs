@@ -83,10 +83,7 @@ impl Fixture {
             writer: None,
         };
         let disk = &mut self.processes[node.position()].disk;
-        self.oracle
-            .facts
-            .hint_room
-            .on_update(node, &disk.apply(Ticket(1 << 40), &key(), &merge).unwrap());
+        disk.apply(Ticket(1 << 40), &key(), &merge).unwrap();
         disk.write_batch().unwrap();
         disk.log.sync(false).unwrap();
     }
@@ -187,6 +184,9 @@ fn a_refused_hint_needs_a_full_disk_during_the_put_and_no_other_hint() {
         let fallback = fixture.nodes[3];
         if is_full {
             fixture.store(3, Some(home));
+            // The fixture's nodes do not run, and so count no hints.
+            let process = &mut fixture.processes[NodeIndex::from_id(fallback).position()];
+            process.config.repair.hints = false;
         }
         fixture.at(second, |oracle, now| {
             oracle.on_hint_refused(now, fallback, home, &key());

@@ -37,7 +37,7 @@ impl Oracle {
             Input::Clock(_) | Input::BackgroundLimits(_) => {
                 unreachable!("oracles get only traced inputs")
             }
-            Input::Client(request) if self.ledger.owns(&request.key) => {
+            Input::Client(request) if !self.is_of_workload(&request.key) => {
                 self.findings.one_value.on_use(snapshot, node, &request.key);
             }
             Input::Client(request) => self.on_client_request(snapshot, node, request),

@@ -56,7 +56,9 @@ impl Oracle {
 
         self.deadlines.forget_old(snapshot.at_ns);
         self.overlap.inspect(snapshot);
-        self.hints.inspect(snapshot, &mut self.findings);
+        if let Some(hints) = &mut self.hints {
+            hints.inspect(snapshot, &mut self.findings);
+        }
         self.ring_converge.record_departures(snapshot);
 
         self.check_trees(snapshot, in_turn, "during a periodic check");

@@ -11,6 +11,7 @@ use cartwheel_core::storage::StorageOp;
 use cartwheel_core::{Answer, ClientError, ClientReply, Event, InvalidRequest, Key, Output, Update};
 
 use super::Oracle;
+use super::evidence::limits::has_room_for_hint;
 use super::findings::found;
 use super::repair::at_rest::is_renewal;
 use super::requests::durable::{self, Claim};
@@ -152,7 +153,8 @@ impl Oracle {
         home: NodeId,
         key: &Key,
     ) {
-        if self.facts.hint_room.is_full(&snapshot.process(node).config, home) {
+        self.findings.count(Invariant::HintLive, 1);
+        if !has_room_for_hint(snapshot, node, home) {
             self.hints_suffice.on_hint_refused(snapshot.at_ns, home, key);
             return;
         }
@@ -187,7 +189,7 @@ impl Oracle {
                 value,
                 needs,
                 ..
-            } if !self.ledger.owns(key) => {
+            } if self.is_of_workload(key) => {
                 let request = snapshot.truth.own_request_of(*request, value);
                 self.once_per_request.on_forward(node, to, request);
 
@@ -223,14 +225,16 @@ impl Oracle {
             .on_message(snapshot.at_ns, node, message);
 
         if let ReplicaMessage::Write { key, siblings, .. } = message {
-            self.hints.on_write_sent(snapshot, node, to, key, siblings);
+            if let Some(hints) = &mut self.hints {
+                hints.on_write_sent(snapshot, node, to, key, siblings);
+            }
             self.on_record_sent(snapshot, node, key);
         }
 
         if let Some(op) = message.acknowledges()
             && let Some(request) = self.known.replica_requests.get(to, op)
             && let Some(state) = &request.state
-            && !self.ledger.owns(&request.key)
+            && self.is_of_workload(&request.key)
         {
             let claim = Claim {
                 node,

@@ -47,9 +47,13 @@ impl Oracle {
         self.growth
             .on_update((at_ns, node), key, update, (before, change), &mut self.findings);
 
-        // The remaining oracles need the workload's ground truth, which does not cover the ledger's keys.
+        // The remaining oracles need the workload's ground truth, which does not cover all keys.
         if self.ledger.owns(key) {
             self.on_ledger_update(snapshot, node, key, update, before, change);
+        }
+        if !self.is_of_workload(key) {
+            self.listing
+                .on_key_changed(key, || snapshot.disk(node.id()).read(key));
             return;
         }
 
@@ -191,7 +195,6 @@ impl Oracle {
         if let Some(log) = self.change_logs.get_mut(key) {
             log.note_expired(&change.siblings);
         }
-        self.facts.hint_room.on_update(node, change);
         self.retention.on_stored(at_ns, key, &change.siblings);
     }
 
@@ -240,9 +243,6 @@ impl Oracle {
             (before, &change.siblings),
             &mut self.findings,
         );
-        self.facts.hint_room.on_update(node, change);
-        self.listing
-            .on_key_changed(key, || snapshot.disk(node.id()).read(key));
     }
 }
 

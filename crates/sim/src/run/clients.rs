@@ -188,6 +188,7 @@ impl Simulator<'_> {
         else {
             // No client is waiting, but this may be one of the simulator's own reads.
             let now_ns = self.queue.now();
+            self.standstill.on_response(now_ns, call, result.as_ref());
             self.rest.pace.on_response(now_ns, call, has_succeeded);
             self.rest
                 .final_reads

@@ -57,7 +57,6 @@ impl Simulator<'_> {
             continuous_since: boot.continuous_since,
         };
         self.inform(|oracle, snapshot| oracle.on_start(snapshot, node, start));
-        self.oracle.facts.hint_room.on_start(node, &self.nodes[node].disk);
         self.meter.on_start(node);
         self.record(|recorder, snapshot| recorder.record_start(snapshot, node, boot.number));
 

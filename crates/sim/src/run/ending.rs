@@ -351,7 +351,8 @@ impl Simulator<'_> {
     }
 
     fn time_limit_ns(&self) -> u64 {
-        self.scenario.duration.ns() + self.scenario.settle.ns() * (1 + self.rest.extensions.len() as u64)
+        let healed_ns = self.scenario.duration.ns() + self.standstill.length_ns(self.queue.now());
+        healed_ns + self.scenario.settle.ns() * (1 + self.rest.extensions.len() as u64)
     }
 }
 

@@ -140,6 +140,12 @@ impl Simulator<'_> {
             None => {}
         }
 
+        // The oracle judges no delay on a link without a bandwidth.
+        let timed_kib = if self.scenario.standstill {
+            0
+        } else {
+            bandwidth_kib
+        };
         Some(Box::new(Link {
             ends,
             start: start?,
@@ -149,7 +155,7 @@ impl Simulator<'_> {
             failed_ns: None,
             connection: None,
             wake_ns: None,
-            oracle: LinkOracle::new(ends, limits, bandwidth_kib),
+            oracle: LinkOracle::new(ends, limits, timed_kib),
         }))
     }
 

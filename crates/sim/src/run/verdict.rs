@@ -280,6 +280,7 @@ impl Evidence<'_> {
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
+        observations.standstill_ns = self.scenario.standstill.then(|| self.scenario.duration.ns());
 
         let internals = observations
             .internals
@@ -322,10 +323,12 @@ impl Evidence<'_> {
             // Unused: the checkers use measured times instead.
             write_ns: 0,
             // A node may be tried first as the coordinator, and then as a replica.
-            try_ns: 2 * cluster.replica_timeout.ns(),
+            try_ns: cluster.forward_timeout.unwrap_or(cluster.replica_timeout).ns()
+                + cluster.replica_timeout.ns(),
             // Each node probes one peer per period, and a suspicion takes several periods to be confirmed.
             detection_ns: (self.nodes.count() as u64 + 10) * cluster.swim_interval.ns(),
-            recovery_ns: cluster.hint_interval.ns() + cluster.swim_interval.ns(),
+            recovery_ns: cluster.probe_interval.unwrap_or(cluster.hint_interval).ns()
+                + cluster.swim_interval.ns(),
         }
     }
 

@@ -34,7 +34,7 @@ impl ScenarioFile {
         let stated = self.written(Self::to_file);
         let all = self.written(Self::to_file_with_defaults);
 
-        let mut paths = Vec::from(["duration", "settle", "rest"].map(String::from));
+        let mut paths = Vec::from(["duration", "settle", "standstill", "rest"].map(String::from));
         let kind = format!("workload.{}", self.workload.kind.name());
         for section in ["cluster", "network", "disk", "clock", &kind, "listing", "expiry"] {
             let keys = suggestions::keys_of(section);

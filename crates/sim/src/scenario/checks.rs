@@ -141,6 +141,13 @@ impl ScenarioFile {
         check_interval("cluster.gossip_interval", cluster.gossip_interval)?;
         check_interval("cluster.request_timeout", cluster.request_timeout)?;
         check_interval("cluster.replica_timeout", cluster.replica_timeout)?;
+        for (key, span) in [
+            ("cluster.forward_timeout", cluster.forward_timeout),
+            ("cluster.probe_interval", cluster.probe_interval),
+            ("cluster.handoff_interval", cluster.handoff_interval),
+        ] {
+            span.map_or(Ok(()), |span| check_interval(key, span))?;
+        }
 
         if let Some(bytes) = cluster.siblings_bytes_max {
             check_nonzero("cluster.siblings_bytes_max", bytes)?;

@@ -73,8 +73,7 @@ cluster_spec! {
     /// Whether a key keeps only the version with the latest timestamp. This loses acknowledged writes.
     last_write_wins: bool,
     request_timeout: Span = Span::from_ms(1_000) => request_timeout,
-    /// How long to wait for a replica before using a fallback. A coordinator must accept a forwarded put
-    /// within the same time.
+    /// How long to wait for a replica before using a fallback. Also the default of `forward_timeout`.
     replica_timeout: Span = Span::from_ms(100) => replica_timeout,
     suspect_after: u32 = 3 => suspect_after,
     /// The interval between hint delivery passes, and between pings of a suspected peer.
@@ -110,6 +109,13 @@ cluster_spec! {
     hints: bool = true,
     /// The source of the settings that the file does not state. Defaults to `simulator`.
     defaults: Option<Defaults>,
+    forward_timeout: Option<Span> => forward_timeout,
+    probe_interval: Option<Span> => probe_interval,
+    handoff_interval: Option<Span> => handoff_interval,
+    handoff_batch_max: Option<u32> => handoff_batch_max,
+    start_wait: Option<Span> => start_wait,
+    leave_wait: Option<Span> => leave_wait,
+    requests_max: Option<u32> => requests_max,
     fallbacks_fill_reads: Option<bool> => fallbacks_fill_reads,
     storage_wait_max: Option<Span> => storage_wait_max,
     tombstone_retention: Option<Span> => tombstone_retention,

@@ -24,6 +24,7 @@ impl ScenarioFile {
             self.apply_simulator_defaults(&mut config);
         }
         config.truncates_histories = keys.past_entries_max < 10;
+        config.forward_timeout = keys.replica_timeout.duration();
         keys.apply_to(&mut config);
 
         let queue = self.network.link_limits();
@@ -43,7 +44,6 @@ impl ScenarioFile {
             shares: self.founders_shares(),
             policy: self.policy(),
             read_policy: self.read_policy(),
-            forward_timeout: config.replica_timeout,
             reap_limits: keys.reap_limits(),
             repair: RepairMechanisms {
                 anti_entropy: keys.anti_entropy,

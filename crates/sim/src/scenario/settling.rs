@@ -15,6 +15,12 @@ impl ScenarioFile {
             .iter()
             .flat_map(|expiry| expiry.write_ttls.iter().chain([&expiry.bucket_ttl]));
         let longest_ttl = Span::from_ms(1_000 * ttls.max().map_or(0, |ttl| u64::from(*ttl)));
+        let own_waits = [
+            cluster.probe_interval,
+            cluster.handoff_interval,
+            cluster.start_wait,
+            cluster.leave_wait,
+        ];
         let partition_replicas = u64::from(cluster.partitions) * u64::from(cluster.n);
 
         // Each background mechanism gets several of its rounds.
@@ -23,6 +29,7 @@ impl ScenarioFile {
             times(2 * partition_replicas, cluster.anti_entropy_interval),
             times(16, cluster.reap_after),
             times(4, cluster.hint_interval.max(cluster.request_timeout)),
+            times(4, own_waits.into_iter().flatten().max().unwrap_or_default()),
             times(60, cluster.gossip_interval.max(cluster.swim_interval)),
             times(2, longest_ttl),
         ];

@@ -5,12 +5,13 @@ use toml::{Table, Value};
 use crate::scenario::file::ScenarioFile;
 
 /// The keys before the first section, in the order in which they are written.
-const TOP_LEVEL_KEYS: [&str; 7] = [
+const TOP_LEVEL_KEYS: [&str; 8] = [
     "name",
     "about",
     "seed",
     "duration",
     "settle",
+    "standstill",
     "rest",
     "judge_every",
 ];

@@ -26,6 +26,7 @@ mod pressure;
 mod reaping;
 mod resurrections;
 mod service;
+mod settings;
 mod shapes;
 mod shared_stream;
 mod shipped;
@@ -49,6 +50,7 @@ const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::M
 pub fn scenario(seed: u64) -> ScenarioFile {
     let mut scenario = with_variants(seed, draw(seed, None));
     situations::draw(&mut Streams::new(seed).of_swarm_subject(71), &mut scenario);
+    scenario.settle_while_progressing();
     scenario
 }
 
@@ -57,6 +59,7 @@ pub fn scenario(seed: u64) -> ScenarioFile {
 pub fn data_types(seed: u64) -> ScenarioFile {
     let mut scenario = with_variants(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
     scenario.name = "data-types-swarm".into();
+    scenario.settle_while_progressing();
     scenario
 }
 
@@ -68,6 +71,7 @@ pub fn large_data_types(seed: u64) -> ScenarioFile {
     connections::draw(&mut Streams::new(seed).of_swarm_subject(23), &mut scenario);
     old_copies::wait_for_growth(&mut scenario);
     scenario.name = "large-data-types-swarm".into();
+    scenario.settle_while_progressing();
     scenario
 }
 
@@ -156,6 +160,7 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
     workload::draw_decrements(&mut streams.of_swarm_subject(70), &mut scenario);
     pressure::draw_full_disks(&mut streams.of_swarm_subject(61), &mut scenario);
     buckets::draw_administrators(&mut streams.of_swarm_subject(72), &mut scenario);
+    settings::draw(&mut streams.of_swarm_subject(134), &mut scenario);
     reaping::avoid_idle_scans(&mut scenario);
     load::drop_changes_after_the_end(&mut scenario);
     allow_outage(&mut scenario);
@@ -218,6 +223,15 @@ fn tenths(count: u64) -> Probability {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_scenario_beyond_the_budget_says_that_it_may_lose_writes() {
+        for seed in 0..2_000 {
+            let scenario = scenario(seed);
+            let gives_up_writes = scenario.expect.lost_writes_max.is_some();
+            assert!(scenario.is_within_budget() || gives_up_writes, "seed {seed}");
+        }
+    }
 
     #[test]
     fn no_generator_is_always_dropped_as_invalid() {

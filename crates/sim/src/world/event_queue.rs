@@ -108,6 +108,7 @@ pub(crate) enum Event {
     FaultEnd(FaultEnd),
     /// The fault phase ends. No fault starts after this.
     AllFaultsEnd,
+    CheckStandstill,
     CheckConvergence,
     /// Snapshots are taken for faults that later restore a stale disk.
     CopyDisks,

@@ -251,7 +251,8 @@ pub fn forced_start(
     if !is_stale {
         format!(
             "{node} goes on without {without}. If its data is an old copy, keys that were deleted since are readable \
-             again until one of those returns, and for good if none does or the key is written meanwhile"
+             again until one of those returns, and for good if none does or the key is written meanwhile. Other \
+             waiting nodes may follow it"
         )
     } else if without.is_empty() {
         format!("{node} goes on with its old copy. Keys that were deleted since it was made can return")

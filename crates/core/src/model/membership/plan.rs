@@ -461,7 +461,8 @@ impl fmt::Display for PlanError {
             }
             Self::NotAMember => write!(
                 f,
-                "this node is not a member of the cluster, or is still starting; wait, or use another node"
+                "this node is not a member of the cluster, or is still starting; use another node, or see what it \
+                 waits for with `cartwheel cluster ready`"
             ),
             Self::Type(error) => error.fmt(f),
             Self::Metadata(error) => error.fmt(f),

@@ -140,7 +140,9 @@ pub(crate) fn forced_start(state: &State) -> Result<ForcedStart, AdminError> {
     let (without, is_stale) = match state.node.status().held_back(state.now.monotonic) {
         None => return refusal("this node is not waiting; name the one that is with --node"),
         Some(reason) if !reason.can_be_forced() => {
-            return refusal("this node waits for something else, which `cartwheel cluster ready` shows");
+            return refusal(
+                "this node waits for something else; `cartwheel cluster status` shows what each waits for",
+            );
         }
         Some(NotReadyReason::Unconfirmed { awaited }) => (names(awaited), false),
         Some(NotReadyReason::OldCopy { awaited }) => (names(awaited), true),

@@ -72,7 +72,7 @@ impl Observers {
     pub(super) fn explain(&self, state: &State, why: NotReadyReason) -> String {
         const STALE: &str = "its data is an old copy, or has lost writes";
         const FORCE_START: &str =
-            "run `cartwheel cluster force-start` at this node, and deleted keys may return";
+            "run `cartwheel cluster force-start` at the waiting node, and deleted keys may return";
 
         let names =
             |nodes: &[NodeId]| Vec::from_iter(nodes.iter().map(|node| state.peers.name(*node))).join(", ");
@@ -84,7 +84,7 @@ impl Observers {
             ),
             NotReadyReason::Starting => format!("it is starting, and {}", self.awaited_peers(state)),
             NotReadyReason::Unconfirmed { awaited } => format!(
-                "it waits for {}, which may know that its data is an old copy with deleted keys. Start them, or \
+                "its data may be an old copy with deleted keys, so it waits for {}. Start the absent members, or \
                  go on without them: {FORCE_START}",
                 names(&awaited)
             ),
@@ -92,8 +92,9 @@ impl Observers {
                 format!("{STALE}, and is about to keep or quarantine it")
             }
             NotReadyReason::OldCopy { awaited } => format!(
-                "{STALE}, and waits for {} to be up with all their data. Start or remove them, or go on without \
-                 them: {FORCE_START}",
+                "{STALE}, and waits for {} to be up with all their data. Start or replace the absent members. If \
+                 the others have all data, you can also start it on an empty directory. Or go on without them: \
+                 {FORCE_START}",
                 names(&awaited)
             ),
             NotReadyReason::AfterPeer { peer } => format!(
@@ -132,6 +133,9 @@ impl Observers {
         };
         let peers = state.peers.iter().map(|peer| peer.name.as_str());
         let peers = Vec::from_iter(peers.filter(|name| !is_gone(name)));
+        if peers.is_empty() {
+            return "is listening for members that its data does not list (founding_wait_ms)".to_owned();
+        }
         format!("has not heard enough from its peers yet ({})", peers.join(", "))
     }
 }

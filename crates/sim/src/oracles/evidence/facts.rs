@@ -11,7 +11,6 @@ use cartwheel_core::{Event, Input, Key, Output};
 
 use super::disk_queues::{Access, DiskQueues};
 use super::forwards::Forwards;
-use super::limits::HintRoom;
 use super::service::ServiceRecord;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
@@ -23,7 +22,6 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 pub(crate) struct Facts {
     pub queues: DiskQueues,
     pub forwards: Forwards,
-    pub hint_room: HintRoom,
     pub service: ServiceRecord,
     /// For each key, when each [`KeyFact`] last occurred.
     keys: Lookup<Key, Vec<(KeyFact, u64)>>,
@@ -194,8 +192,6 @@ impl Facts {
         if is_disturbed && self.service.has_had_fault() {
             self.on_disturbance(now_ns, now_ns);
         }
-
-        self.hint_room.inspect(snapshot);
     }
 
     pub fn on_stop(&mut self, now_ns: u64, node: NodeIndex) {

@@ -1,15 +1,12 @@
 //! Verifies against the disks that a limit cited by a node was actually reached.
 
-use std::collections::BTreeMap;
-
 use cartwheel_core::datatype::DataType;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::replica::WriteContent;
+use cartwheel_core::replica::{HintTotal, WriteContent};
 use cartwheel_core::version::{SIBLINGS_MAX, Siblings, Value};
-use cartwheel_core::{Change, Config, Key, Update};
+use cartwheel_core::{Change, Key, Update};
 
 use crate::scenario::ClusterSpec;
-use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Disk;
 
@@ -65,47 +62,15 @@ fn without_size_limit(update: &Update) -> Update {
     update
 }
 
-/// For each disk and home, the total size of the hints that the disk has accepted since it last had none for
-/// that home. A node counts a hint with the size that it had when it was stored, so adding up the current
-/// sizes of the records would not give the node's total.
-#[derive(Debug, Default)]
-pub struct HintRoom(BTreeMap<(NodeIndex, NodeId), u64>);
-
-impl HintRoom {
-    pub fn on_start(&mut self, node: NodeIndex, disk: &Disk) {
-        self.0.retain(|(holder, _), _| *holder != node);
-        for (home, total) in disk.hint_totals() {
-            self.0.insert((node, home), total.bytes.max(total.keys));
-        }
-    }
-
-    pub fn on_update(&mut self, node: NodeIndex, change: &Change) {
-        for home in &change.new_hints {
-            *self.0.entry((node, *home)).or_default() += change.siblings.value_bytes().max(1);
-        }
-    }
-
-    /// Resets the total for each home whose hints are gone. The node itself notices that only during hint
-    /// delivery.
-    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
-        self.0
-            .retain(|(node, home), _| may_count_hints(snapshot, node.id(), *home));
-    }
-
-    pub fn is_full(&self, config: &Config, home: NodeId) -> bool {
-        let bytes = self.0.get(&(NodeIndex::from_id(config.node), home));
-        !config.repair.hints || bytes.is_some_and(|bytes| *bytes >= config.hint_bytes_max)
-    }
-}
-
-fn may_count_hints(snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId) -> bool {
-    let on_disk = snapshot.disk(node).hint_index.get(&home);
-    if on_disk.is_some_and(|keys| !keys.is_empty()) {
-        return true;
-    }
-
-    let Some(status) = snapshot.status(node) else {
-        return false;
+/// Goes by the node's own total, which must be zero at the end of a run.
+pub fn has_room_for_hint(snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId) -> bool {
+    let config = &snapshot.process(node).config;
+    let totals = snapshot
+        .status(node)
+        .map(|status| status.hints())
+        .unwrap_or_default();
+    let is_full = |(other, total): &(NodeId, HintTotal)| {
+        *other == home && total.bytes.max(total.keys) >= config.hint_bytes_max
     };
-    !status.hints_idle() && status.hints().iter().any(|(other, _)| *other == home)
+    config.repair.hints && !totals.iter().any(is_full)
 }

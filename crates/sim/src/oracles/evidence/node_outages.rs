@@ -123,7 +123,9 @@ impl NodeOutages {
         let is_new = process.starts == 1 && self.is_starting(node);
         // So does one on a disk that may be too old. The end of the run shows whether that wait ends.
         let may_wait = process.may_outlive_lease(snapshot.at_ns);
-        if status.serves() || is_new || may_wait || self.has_clones {
+        // A cluster that stops right after its founding has given no disk a lease.
+        let is_founding = status.cluster().id().is_none();
+        if status.serves() || is_new || is_founding || may_wait || self.has_clones {
             return;
         }
 

@@ -19,6 +19,7 @@ use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::{found, number};
 use crate::oracles::requests::durable::{Claim, covers};
 use crate::oracles::versions::ledger::LedgerOracle;
+use crate::run::standstill::is_probed;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
 use crate::workload::Truth;
@@ -70,7 +71,9 @@ impl RingStepOracle {
         for (version, entry) in &mut self.changes {
             if let Some(mut change) = entry.take_if(|change| is_due(*version, change)) {
                 // The check needs the ground truth, which does not cover the ledger's keys.
-                change.records.retain(|record| !ledger.owns(&record.key));
+                change
+                    .records
+                    .retain(|record| !ledger.owns(&record.key) && !is_probed(&record.key));
                 change.check(snapshot, losses, node, findings);
             }
         }

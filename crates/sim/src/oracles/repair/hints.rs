@@ -60,7 +60,10 @@ impl DeliveryLimit {
     /// clock drift.
     pub fn of(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
-        let pause = cluster.hint_interval.ns();
+        let pause = cluster
+            .hint_interval
+            .max(cluster.probe_interval.unwrap_or_default())
+            .ns();
         let wait = cluster.request_timeout.ns();
         let drifted = |ns: u64| ns + ns / 1_000_000 * u64::from(scenario.clock.drift_max_ppm) * 3 / 2;
 

@@ -37,7 +37,7 @@ impl SavedStateOracle {
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
         self.note_result(snapshot, node);
         if let Input::Admin(request) = input
-            && request.op != AdminOp::Plan
+            && !matches!(request.op, AdminOp::Plan | AdminOp::ForceStart)
             && !request.op.changes_settings()
         {
             *NodeIndex::from_id(node).entry_in(&mut self.latest_calls) = Some(request.call);

@@ -82,7 +82,7 @@ impl Oracle {
     /// Checks the records that `node` takes along when it leaves, as if it had dropped them.
     pub(in crate::oracles) fn on_left(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let disk = snapshot.disk(node);
-        for key in disk.keys().filter(|key| !self.ledger.owns(key)) {
+        for key in Vec::from_iter(disk.keys().filter(|key| self.is_of_workload(key))) {
             if self.known.losses.is_lost_while_leaving(node, key) {
                 self.findings.skip(Skip::DataLost);
                 continue;

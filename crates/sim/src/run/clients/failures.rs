@@ -58,6 +58,14 @@ impl Simulator<'_> {
         if let Some(call) = self.calls.get_mut(request.call) {
             call.needs = Some(needs);
             call.ring = Some(ring.clone());
+            // Requests that have been answered can still be waiting for replicas.
+            if self.scenario.cluster.requests_max.is_some() {
+                let running = self
+                    .nodes
+                    .iter()
+                    .filter_map(|process| Some(process.status()?.requests_running()));
+                call.concurrent = running.fold(call.concurrent, usize::max);
+            }
         }
     }
 

@@ -101,6 +101,7 @@ impl Simulator<'_> {
             judgement.add(&evidence.judge_service(&log));
         }
         judgement.add(progress);
+        judgement.add(&self.standstill.judgement);
         judgement.add(&earlier);
         judgement.violations.extend(violations);
 

@@ -229,6 +229,9 @@ impl Simulator<'_> {
     }
 
     pub fn end_fault(&mut self, end: FaultEnd) {
+        if self.standstill.is_on() {
+            return;
+        }
         match end {
             FaultEnd::Restart { node, start } => {
                 let process = &self.nodes[node];
@@ -248,9 +251,8 @@ impl Simulator<'_> {
         }
     }
 
-    /// Starts every node that is down, and repairs all links and disks.
-    pub fn end_all_faults(&mut self) {
-        self.record(|recorder, snapshot| recorder.record_end_of_faults(snapshot));
+    /// Repairs the links, and all disks except full ones.
+    pub fn end_passing_faults(&mut self) {
         self.network.heal(self.queue.now());
         self.faults.copy_processes.stop_all();
         self.faults.aimed.clear();
@@ -259,6 +261,12 @@ impl Simulator<'_> {
             process.disk.set_lying(false);
             process.disk_errors.end(self.queue.now());
         }
+    }
+
+    /// Starts every node that is down, and repairs all links and disks.
+    pub fn end_all_faults(&mut self) {
+        self.record(|recorder, snapshot| recorder.record_end_of_faults(snapshot));
+        self.end_passing_faults();
 
         // An application's values may keep expiring for days, so its run does not wait for them.
         if self.host.is_none() {

@@ -37,15 +37,6 @@ pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
     }
 }
 
-/// Returns the time within which the cluster must converge: enough for hint delivery, and for two exchanges
-/// between all homes of all partitions, because what a home receives in the first round can be new to the
-/// next home. An exchange takes several round trips, which can exceed the interval between exchanges.
-pub(super) fn settle(cluster: &ClusterSpec) -> Span {
-    let pairs = u64::from(cluster.partitions) * u64::from(cluster.n.saturating_sub(1));
-    let exchange = cluster.anti_entropy_interval.max(Span::from_ms(100));
-    Span::from_ns(Span::from_ms(60_000).ns() + 2 * pairs * exchange.ns())
-}
-
 pub(super) fn draw_background_throttling(stream: &mut Stream, cluster: &mut ClusterSpec) {
     let target_ms = pick(stream, &[0, 5, 50, 50]);
     cluster.background_latency_target = TargetSpec((target_ms > 0).then(|| Span::from_ms(target_ms)));
@@ -136,7 +127,4 @@ pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut ScenarioFil
     if cluster.nodes > 1 || !rolls_back {
         cluster.reap_after = Span::from_ms(stream.between(20, 150));
     }
-
-    // Each lost background message costs a timeout.
-    scenario.settle = Span::from_ns(8 * scenario.settle.ns());
 }

@@ -3,7 +3,6 @@
 //! A mistake in a repair, a move or a read shows only if the replicas differ. In other runs they hardly do, because
 //! hints and read repair close a gap within moments.
 
-use super::cluster::settle;
 use super::small_limits::is_light;
 use super::{add_within_budget, has_only_random_faults, pick};
 use crate::scenario::faults::{DiskDamage, Fault, FaultKind};
@@ -83,7 +82,6 @@ fn slow_down_repairs(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let interval = Span::from_ns(ROUND_MIN.ns() / u64::from(cluster.partitions));
     cluster.anti_entropy_interval = cluster.anti_entropy_interval.max(interval);
     scenario.cluster.read_repair_chance = Probability::new(pick(stream, &[0.0, 0.2, 1.0]));
-    scenario.settle = scenario.settle.max(settle(&scenario.cluster));
 }
 
 /// Makes `node` lose data or stop, or changes the members or the number of homes.

@@ -3,7 +3,6 @@
 
 use cartwheel_core::Quorum;
 
-use super::cluster::settle;
 use super::faults::ensure_nemesis;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
@@ -125,8 +124,6 @@ pub(super) fn draw_old_snapshots(stream: &mut Stream, scenario: &mut ScenarioFil
     cluster.tombstone_retention = Some(Span::from_ms(pick(stream, &[300, 300, 1_500])));
     cluster.hints = stream.below(2) == 0;
     cluster.keeps_inventory = Some(true);
-    // Without hints, a fallback's copy waits for the scan of its partition.
-    scenario.settle = Span::from_ns(4 * settle(cluster).ns());
 
     let at_ms = stream.between(4_000, 7_000);
     draw_returns(stream, scenario, at_ms);

@@ -2,7 +2,6 @@
 
 use cartwheel_core::Quorum;
 
-use super::cluster::settle;
 use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, resize, speed_up};
 use super::small_limits::is_light;
@@ -67,20 +66,13 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
         fault.push(Fault::once(at, FaultKind::Cancel { dead: Vec::new() }));
     }
 
-    adopt_changes(scenario, drawn);
+    adopt_if_valid(scenario, drawn);
 }
 
 /// Returns a random time in the first half of a run, in milliseconds.
 fn draw_ms_in_first_half(stream: &mut Stream, duration: Span) -> u64 {
     let duration_ms = duration.ns() / 1_000_000;
     stream.between(500, duration_ms / 2)
-}
-
-/// Replaces `scenario` with `drawn`, which has additional membership changes, unless that is invalid.
-fn adopt_changes(scenario: &mut ScenarioFile, mut drawn: ScenarioFile) {
-    // These changes move the keys once more.
-    drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
-    adopt_if_valid(scenario, drawn);
 }
 
 /// A node joins. While data is moving, that node or a member is destroyed, and an operator removes it.
@@ -109,7 +101,7 @@ pub(super) fn draw_death_during_change(stream: &mut Stream, scenario: &mut Scena
     ];
 
     if Budget::of(&drawn).covers(&drawn) {
-        adopt_changes(scenario, drawn);
+        adopt_if_valid(scenario, drawn);
     }
 }
 
@@ -155,7 +147,7 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
         fault.push(Fault::on(at, cluster.nodes + cluster.spares, FaultKind::Join));
     }
 
-    adopt_changes(scenario, drawn);
+    adopt_if_valid(scenario, drawn);
 }
 
 pub(super) fn draw_operator_habits(stream: &mut Stream, scenario: &mut ScenarioFile) {

@@ -2,7 +2,6 @@
 
 use cartwheel_core::Quorum;
 
-use super::cluster::settle;
 use super::small_limits::is_light;
 use super::{add_within_budget, has_only_random_faults, pick};
 use crate::scenario::faults::{Fault, FaultKind};
@@ -18,7 +17,6 @@ pub(super) fn draw_default_quorums(stream: &mut Stream, scenario: &mut ScenarioF
         cluster.n = 3;
         cluster.r = QuorumSpec(Quorum::Majority);
         cluster.w = QuorumSpec(Quorum::Majority);
-        scenario.settle = settle(cluster);
     }
 }
 

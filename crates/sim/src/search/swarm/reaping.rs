@@ -33,7 +33,6 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut ScenarioFile
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(5_000);
-    scenario.settle = Span::from_ms(300_000);
 
     scenario.cluster.reap_after = Span::from_ms(pick(stream, &[20, 100, 500]));
     scenario.cluster.fallbacks_fill_reads = None;

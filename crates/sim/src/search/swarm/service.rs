@@ -3,10 +3,9 @@
 
 use cartwheel_core::Quorum;
 
-use super::cluster::settle;
 use super::faults::ensure_nemesis;
 use super::shapes::keep_harmless_faults;
-use super::{pick, tenths};
+use super::{add_within_budget, pick, tenths};
 use crate::scenario::faults::{Fault, FaultKind, Stall};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{
@@ -60,7 +59,6 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut ScenarioFil
         reuses_names,
         ..ClusterSpec::of(stream.between(3, 5) as u32)
     };
-    scenario.settle = settle(&scenario.cluster);
 
     scenario.network = NetworkSpec::default();
     let nodes = scenario.cluster.nodes;
@@ -121,6 +119,15 @@ fn draw_queues(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.fault = (1..=pick(stream, &[1, 2, nodes, nodes]))
         .map(|node| Fault::new(at, lasts, node, FaultKind::DiskStall { what }))
         .collect();
+    // A recovery adds its own load.
+    if stream.below(3) == 0 {
+        let at = Span::from_ms(stream.between(1_000, 3_000));
+        add_within_budget(
+            scenario,
+            Fault::new(at, Span::from_ms(100), nodes, FaultKind::WipeDisk),
+        );
+        scenario.fault.sort_by_key(|fault| fault.at);
+    }
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(if percent > 100 { 5_000 } else { 11_500 });
 }
@@ -155,7 +162,6 @@ fn draw_slow_links(stream: &mut Stream, scenario: &mut ScenarioFile) {
 
     scenario.cluster.partitions = 8;
     scenario.cluster.swim_interval = Span::from_ns(10 * min.ns());
-    scenario.settle = Span::from_ms(600_000);
     scenario.workload.keys = scenario.workload.keys.min(40);
     keep_harmless_faults(scenario);
     ensure_nemesis(scenario).every = Span::from_ms(5_000);

@@ -3,7 +3,6 @@
 
 use cartwheel_core::Quorum;
 
-use super::cluster::settle;
 use super::faults::ensure_nemesis;
 use super::{damage, old_copies, pick, tenths};
 use crate::scenario::faults::{Fault, FaultKind, Trait};
@@ -224,7 +223,6 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut ScenarioFile) {
     cluster.request_timeout = Span::from_ms(2_000);
     cluster.anti_entropy_interval = Span::from_ms(200);
     cluster.gossip_interval = cluster.gossip_interval.max(Span::from_ms(400));
-    scenario.settle = settle(cluster);
 
     let w = cluster
         .w
@@ -253,7 +251,6 @@ fn draw_many_keys(stream: &mut Stream, scenario: &mut ScenarioFile) {
     );
 
     let cluster = &mut scenario.cluster;
-    let workload = &scenario.workload;
     let rate = pick(stream, &[50, 200]);
     cluster.background_rate_min = rate;
     cluster.background_rate_max = rate;
@@ -262,8 +259,5 @@ fn draw_many_keys(stream: &mut Stream, scenario: &mut ScenarioFile) {
         .0
         .get_or_insert(Span::from_ms(50));
 
-    // Each copy of a key can be moved, repaired, expired, timestamped and reaped, and is scanned for these.
-    let steps = 8 * u64::from(workload.keys) * u64::from(cluster.n);
-    scenario.settle = Span::from_ns(scenario.settle.ns() + steps * 1_000_000_000 / u64::from(rate));
     ensure_nemesis(scenario).every = Span::from_ms(700);
 }

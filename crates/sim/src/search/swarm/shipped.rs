@@ -2,7 +2,7 @@
 //! policy of our clients. Unlike a drill, they have many faults.
 
 use super::small_limits::is_light;
-use super::{cluster, connections, pick};
+use super::{connections, pick};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, ClusterSpec, Defaults, DiskSpec, Latency, Routing, Span};
 use crate::streams::Stream;
@@ -45,9 +45,6 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     connections::use_streams(&mut scenario.network);
 
     *scenario = scenario.clone().with_defaults("");
-    scenario.settle = scenario
-        .settle
-        .max(Span::from_ns(4 * cluster::settle(&scenario.cluster).ns()));
 
     let mean = Span::from_ms(u64::from(scenario.workload.clients) * stream.between(60, 300));
     scenario.workload.arrivals = ArrivalSpec::Closed {

@@ -324,6 +324,10 @@ impl Log {
         self.recent.drain(..in_tables);
     }
 
+    pub fn is_full(&self) -> bool {
+        self.is_full
+    }
+
     pub fn set_full(&mut self, is_full: bool) {
         self.is_full = is_full;
         let files = self.journal_mut().files_mut();
