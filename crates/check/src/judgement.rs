@@ -263,7 +263,7 @@ excuses! {
     OneValue = "one_value": "An operator had made the bucket keep one value",
     Retried = "retried": "The client had sent the write more than once",
     MayReturn = "may_return": "An exemption allowed a replaced version to return",
-    FaultsChanging = "faults_changing": "The faults were changing, so only the rate of failed requests counts",
+    FaultsChanging = "faults_changing": "The faults were changing, and one late request proves nothing",
     SlowTransfer = "slow_transfer": "A large message had extended the request's timeout",
 }
 

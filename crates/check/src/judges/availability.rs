@@ -139,6 +139,12 @@ impl<'a> Case<'a> {
         self.failure.kind == ErrorKind::TooLarge
     }
 
+    /// Returns whether the node gave up although it had time left, for another reason than its load or a race.
+    pub fn has_given_up(&self) -> bool {
+        use ErrorKind::{NotServing, QuorumUnmet, StorageFailed};
+        matches!(self.failure.kind, NotServing | QuorumUnmet | StorageFailed) && !self.has_timed_out()
+    }
+
     pub fn ended_ns(&self) -> u64 {
         self.attempt.ended_ns
     }

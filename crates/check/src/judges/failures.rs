@@ -4,7 +4,7 @@ use super::availability::Case;
 use crate::judgement::{Exemption, Judgement, Skip};
 use crate::observations::Observations;
 
-/// In a run with a standstill, fewer unexplained failures than this are taken for bad luck.
+/// In a run with a standstill, fewer unexplained timeouts than this are taken for bad luck.
 const FAILURES_MIN: usize = 5;
 const FAILED_PERCENT_MAX: u64 = 2;
 
@@ -32,7 +32,14 @@ impl<T> Failures<T> {
                 judgement.exempt(exemption, 1);
             }
             (None, None) => self.certain.push(describe()),
-            (None, Some(standstill_ns)) if case.ended_ns() < standstill_ns => self.doubtful.push(describe()),
+            (None, Some(standstill_ns)) if case.ended_ns() < standstill_ns => {
+                let failures = if case.has_given_up() {
+                    &mut self.certain
+                } else {
+                    &mut self.doubtful
+                };
+                failures.push(describe());
+            }
             (_, Some(_)) => judgement.skip(Skip::FaultsChanging, 1),
         }
     }

@@ -37,7 +37,7 @@ pub struct ScenarioFile {
     #[serde(default = "millis::<60_000>")]
     pub settle: Span,
     /// Whether the faults stand still before they end, so that availability can be judged without exemptions. No
-    /// single failed request or delay then breaks a check.
+    /// single timeout or delay then breaks a check.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standstill: bool,
     /// How long the converged cluster must stay idle while all keys are read again.
