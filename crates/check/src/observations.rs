@@ -33,8 +33,8 @@ pub struct Observations {
     pub expired: BTreeSet<WriteId>,
     /// Whether every node's clock was exact throughout the run.
     pub has_exact_clocks: bool,
-    /// When the faults began to stand still, in a run that judges availability then.
-    pub standstill_ns: Option<u64>,
+    /// Whether the run also judges availability while its faults stand still.
+    pub has_standstill: bool,
     /// How long the cluster needs to react, according to its settings.
     pub delays: Delays,
     /// Facts that only a simulator has.

@@ -145,10 +145,6 @@ impl<'a> Case<'a> {
         matches!(self.failure.kind, NotServing | QuorumUnmet | StorageFailed) && !self.has_timed_out()
     }
 
-    pub fn ended_ns(&self) -> u64 {
-        self.attempt.ended_ns
-    }
-
     /// Returns the first exemption that explains the failure, or `None` if the failure is a violation.
     pub fn excuse(&self) -> Option<Exemption> {
         if let Some(limit) = self.failure.limit.filter(|limit| self.can_follow_from(*limit)) {

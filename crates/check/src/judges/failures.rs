@@ -10,7 +10,7 @@ const FAILED_PERCENT_MAX: u64 = 2;
 
 /// Collects the failures, with a `T` that describes each.
 pub(super) struct Failures<T> {
-    standstill_ns: Option<u64>,
+    has_standstill: bool,
     certain: Vec<T>,
     doubtful: Vec<T>,
 }
@@ -18,7 +18,7 @@ pub(super) struct Failures<T> {
 impl<T> Failures<T> {
     pub fn new(observations: &Observations) -> Self {
         Self {
-            standstill_ns: observations.standstill_ns,
+            has_standstill: observations.has_standstill,
             certain: Vec::new(),
             doubtful: Vec::new(),
         }
@@ -26,21 +26,14 @@ impl<T> Failures<T> {
 
     pub fn add(&mut self, case: &Case<'_>, judgement: &mut Judgement, describe: impl FnOnce() -> T) {
         // No timing makes a key too large.
-        let standstill_ns = self.standstill_ns.filter(|_| !case.is_too_large());
-        match (case.excuse(), standstill_ns) {
-            (Some(exemption), None) | (Some(exemption @ Exemption::SizeLimit), _) => {
-                judgement.exempt(exemption, 1);
+        let is_strict = !self.has_standstill || case.is_too_large();
+        match case.excuse() {
+            Some(exemption) if is_strict || exemption == Exemption::SizeLimit => {
+                judgement.exempt(exemption, 1)
             }
-            (None, None) => self.certain.push(describe()),
-            (None, Some(standstill_ns)) if case.ended_ns() < standstill_ns => {
-                let failures = if case.has_given_up() {
-                    &mut self.certain
-                } else {
-                    &mut self.doubtful
-                };
-                failures.push(describe());
-            }
-            (_, Some(_)) => judgement.skip(Skip::FaultsChanging, 1),
+            Some(_) => judgement.skip(Skip::FaultsChanging, 1),
+            None if is_strict || case.has_given_up() => self.certain.push(describe()),
+            None => self.doubtful.push(describe()),
         }
     }
 

@@ -164,6 +164,13 @@ impl Simulator<'_> {
         for prober in std::mem::take(&mut self.standstill.probers) {
             self.report_unavailable(&prober);
         }
+        for (process, node) in self.nodes.indexed() {
+            if process.disk.log.is_full() {
+                self.oracle
+                    .facts
+                    .on_disk_fault(node, self.scenario.duration.ns(), now_ns);
+            }
+        }
         self.standstill.ended_ns = Some(now_ns);
         self.end_all_faults();
     }

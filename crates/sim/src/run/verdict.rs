@@ -280,7 +280,7 @@ impl Evidence<'_> {
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
-        observations.standstill_ns = self.scenario.standstill.then(|| self.scenario.duration.ns());
+        observations.has_standstill = self.scenario.standstill;
 
         let internals = observations
             .internals
