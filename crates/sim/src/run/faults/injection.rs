@@ -251,7 +251,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Repairs the links, and all disks except full ones.
+    /// Repairs the links, the clocks, and all disks except full ones.
     pub fn end_passing_faults(&mut self) {
         self.network.heal(self.queue.now());
         self.faults.copy_processes.stop_all();
@@ -261,17 +261,17 @@ impl Simulator<'_> {
             process.disk.set_lying(false);
             process.disk_errors.end(self.queue.now());
         }
+
+        // An application's values may keep expiring for days, so its run does not wait for them.
+        if self.host.is_none() {
+            self.advance_clocks_for_expiry();
+        }
     }
 
     /// Starts every node that is down, and repairs all links and disks.
     pub fn end_all_faults(&mut self) {
         self.record(|recorder, snapshot| recorder.record_end_of_faults(snapshot));
         self.end_passing_faults();
-
-        // An application's values may keep expiring for days, so its run does not wait for them.
-        if self.host.is_none() {
-            self.advance_clocks_for_expiry();
-        }
 
         for node in self.nodes.indexes() {
             self.free_disk_space(node);
