@@ -142,7 +142,8 @@ impl<'a> Case<'a> {
     /// Returns whether the node gave up although it had time left, for another reason than its load or a race.
     pub fn has_given_up(&self) -> bool {
         use ErrorKind::{NotServing, QuorumUnmet, StorageFailed};
-        matches!(self.failure.kind, NotServing | QuorumUnmet | StorageFailed) && !self.has_timed_out()
+        let kind = self.failure.kind;
+        matches!(kind, NotServing | StorageFailed) || (kind == QuorumUnmet && !self.has_timed_out())
     }
 
     /// Returns the first exemption that explains the failure, or `None` if the failure is a violation.

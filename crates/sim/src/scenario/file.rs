@@ -176,6 +176,16 @@ impl ScenarioFile {
         self.fault.iter().flat_map(Fault::parts)
     }
 
+    pub(crate) fn may_bring_old_data(&self) -> bool {
+        let is_old = |fault: &Fault| {
+            fault.has(super::faults::Trait::BringsOldData)
+                || matches!(fault.kind, FaultKind::RestoreCluster { .. })
+        };
+        let generates_it =
+            |nemesis: NemesisSpec| nemesis.lying_sync + nemesis.restore_cluster + nemesis.after > 0;
+        self.may_restore_disks() || self.all_faults().any(is_old) || self.nemesis.is_some_and(generates_it)
+    }
+
     /// Returns whether any listed or random fault may need an earlier snapshot of a running node's disk.
     pub(crate) fn may_restore_disks(&self) -> bool {
         let generates_copies = |nemesis: NemesisSpec| {

@@ -65,6 +65,8 @@ impl ScenarioFile {
         config.founding_wait = Duration::ZERO;
         config.tombstone_retention = None;
         config.keeps_inventory = false;
+        // Without a retention, each restart would wait for the members, which a real node's does not.
+        config.has_original_disk = self.cluster.tombstone_retention.is_none() && !self.may_bring_old_data();
     }
 }
 

@@ -53,7 +53,10 @@ pub(super) struct Confirmation {
 
 /// Leaves a quarter of the retention as a margin for clocks.
 fn lease_length(config: &Config) -> Duration {
-    if config.reap_after.is_none() || config.flaw == Some(Flaw::OldCopyServesFirst) {
+    if config.reap_after.is_none()
+        || config.has_original_disk
+        || config.flaw == Some(Flaw::OldCopyServesFirst)
+    {
         return Duration::from_micros(u64::MAX);
     }
     config.tombstone_retention.unwrap_or_default() / 4 * 3

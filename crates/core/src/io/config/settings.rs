@@ -207,6 +207,8 @@ settings! {
     /// Whether histories are pruned without asking the members, as in the paper. **Replaced and deleted values
     /// can then return**, so this is only for studies.
     truncates_histories: bool = false;
+    /// Whether the disk is known to be no old copy, whatever its age. Only a simulator can know that.
+    has_original_disk: bool = false;
     /// The maximum number of client requests that this node coordinates or forwards at a time.
     requests_max: u32 = 10_000, tag 31, in 1..=1 << 24;
     /// The maximum number of storage requests in flight.

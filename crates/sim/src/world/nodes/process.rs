@@ -175,7 +175,8 @@ impl Process {
     /// Returns whether, by its own clock, a twelfth of the tombstone retention may have passed within the run.
     pub(crate) fn may_outlive_lease(&self, now_ns: u64) -> bool {
         let retention = self.config.tombstone_retention.unwrap_or_default();
-        retention.as_nanos() / 12 <= u128::from(now_ns + 1_000 * self.clock.jumped_us)
+        !self.config.has_original_disk
+            && retention.as_nanos() / 12 <= u128::from(now_ns + 1_000 * self.clock.jumped_us)
     }
 
     /// Removes an update from the queue, if at least `ahead` others precede it.
