@@ -29,7 +29,7 @@ impl<T> Failures<T> {
         let is_strict = !self.has_standstill || case.is_too_large();
         match case.excuse() {
             Some(exemption) if is_strict || exemption == Exemption::SizeLimit => {
-                judgement.exempt(exemption, 1)
+                judgement.exempt(exemption, 1);
             }
             Some(_) => judgement.skip(Skip::FaultsChanging, 1),
             None if is_strict || case.has_given_up() => self.certain.push(describe()),

@@ -277,7 +277,7 @@ impl Simulator<'_> {
             seconds(self.scenario.duration.ns()),
             seconds(self.queue.now()),
             prober.node,
-            join(&self.reached_by(prober.node), "+"),
+            join(self.reached_by(prober.node), "+"),
         );
 
         let judgement = &mut self.standstill.judgement;
