@@ -1,10 +1,10 @@
 //! Reads the stopped nodes' data directories at the end of a run. Reading through a client instead would let
 //! one replica's response hide another's errors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cartwheel_check::{Copies, Copy, WriteId};
+use cartwheel_check::WriteId;
 use cartwheel_core::Key;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::version::{Siblings, Value};
@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 use crate::cluster::{CLUSTER, Cluster, Host, N, PARTITIONS};
 use crate::shop::{BUCKET, Shop, items};
 
-/// Returns every node's copy of each cart that was written. The error describes a problem with a disk.
-pub fn copies(cluster: &Cluster, shop: &Shop) -> Result<Copies, String> {
+/// Returns the writes that all homes hold of each cart. The error describes a disk that is wrong, or differs.
+pub fn stored(cluster: &Cluster, shop: &Shop) -> Result<BTreeMap<String, BTreeSet<WriteId>>, String> {
     let carts: Vec<String> = shop.carts().collect();
-    let mut copies = Copies::new();
+    let mut copies: BTreeMap<String, Vec<(&str, BTreeSet<WriteId>)>> = BTreeMap::new();
     for host in &cluster.hosts {
         let held = read_carts(host, &carts).map_err(|error| format!("{}: {error}", host.name))?;
         for (cart, siblings) in held {
@@ -28,23 +28,25 @@ pub fn copies(cluster: &Cluster, shop: &Shop) -> Result<Copies, String> {
                 .map(|version| last_write(&cart, &version.value))
                 .collect();
             let versions = versions.ok_or_else(|| format!("{} holds no carts in {cart}", host.name))?;
-            copies.entry(cart).or_default().push(Copy {
-                node: host.name.clone(),
-                versions,
-            });
+            copies.entry(cart).or_default().push((&host.name, versions));
         }
     }
 
-    for (cart, held) in &copies {
+    let mut stored = BTreeMap::new();
+    for (cart, mut held) in copies {
         if held.len() != N {
-            let nodes: Vec<&str> = held.iter().map(|copy| copy.node.as_str()).collect();
+            let nodes: Vec<&str> = held.iter().map(|(node, _)| *node).collect();
             let nodes = nodes.join("+");
             return Err(format!(
                 "{cart} is stored by {nodes}, but must be stored by its {N} homes"
             ));
         }
+        if held.iter().any(|(_, versions)| *versions != held[0].1) {
+            return Err(format!("the replicas of {cart} differ: {held:?}"));
+        }
+        stored.insert(cart, held.swap_remove(0).1);
     }
-    Ok(copies)
+    Ok(stored)
 }
 
 /// Returns the last write in a cart value, or `None` if the value is not a cart.

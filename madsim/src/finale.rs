@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cartwheel_check::{Explanations, Verdict, check_history};
 use cartwheel_node::{Counters, PartitionReport, Report};
 
 use crate::cluster::{Cluster, N};
@@ -186,8 +185,8 @@ pub async fn check_healthy(
     ))
 }
 
-/// Stops all nodes, and checks the clients' history against what their disks hold.
-pub async fn check_disks(cluster: &mut Cluster, shop: &Shop, trace: &Trace) -> Result<Verdict, String> {
+/// Stops all nodes, and adds what their disks hold to the clients' history.
+pub async fn read_disks(cluster: &mut Cluster, shop: &Shop, trace: &Trace) -> Result<(), String> {
     for node in 0..cluster.hosts.len() {
         cluster.stop(node);
     }
@@ -197,15 +196,11 @@ pub async fn check_disks(cluster: &mut Cluster, shop: &Shop, trace: &Trace) -> R
     cluster.kill_all();
     tokio::time::sleep(POLL_INTERVAL).await;
 
-    let copies = disks::copies(cluster, shop)?;
-    for (cart, copies) in &copies {
-        trace.log(format_args!("{cart}: {copies:?}"));
+    let mut stored = disks::stored(cluster, shop)?;
+    for cart in shop.carts() {
+        let writes = stored.remove(&cart).unwrap_or_default();
+        trace.log(format_args!("{cart}: {writes:?}"));
+        shop.add_stored(&cart, &writes);
     }
-
-    let may_return = |id| shop.is_repeated(id);
-    let explanations = Explanations {
-        may_return: &may_return,
-        ..Explanations::NONE
-    };
-    Ok(check_history(&shop.history(), &copies, &explanations))
+    Ok(())
 }

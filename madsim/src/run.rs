@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use cartwheel_check::{Judgement, Verdict};
+use cartwheel_check::Judgement;
 use cartwheel_node::PlantedBug;
 use madsim::net::NetSim;
 use madsim::rand::Rng;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::{Cluster, data};
 use crate::drills::Drill;
-use crate::finale::{Inspector, check_disks, check_healthy};
+use crate::finale::{Inspector, check_healthy, read_disks};
 use crate::judges::judge;
 use crate::operator::keep_surveying;
 use crate::plan::{Kind, Plan};
@@ -105,12 +105,18 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     let shopper = Shopper::new(&shop, plan.seed, plan.clients as u32);
     let checks = final_checks(cluster, plan.drill, Arc::clone(&shop), shopper, trace.clone());
     match client_machine.spawn(checks).await {
-        Ok(Ok(verdict)) => report_violations(&trace, &verdict),
+        Ok(Ok(())) => {}
         Ok(Err(problem)) => trace.add_problem(problem),
         Err(error) => trace.add_problem(error),
     }
 
     let judgement = judge(&plan, &shop);
+    for lost in &judgement.stored.lost {
+        trace.add_problem(lost.describe(None));
+    }
+    for wrong in judgement.stored.wrong_versions() {
+        trace.add_problem(&wrong.sentence);
+    }
     for (guarantee, result) in judgement.broken() {
         for example in result.examples() {
             trace.add_problem(format_args!("{guarantee}: {example}"));
@@ -124,7 +130,7 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     trace.log(format_args!("{packets} packets; luck {luck:016x}"));
 
     let told = trace.told().clone();
-    let acked = shop.history().acked().count() as u64;
+    let acked = judgement.stored.writes.acked;
     Outcome {
         digest: told.digest(),
         acked,
@@ -169,7 +175,7 @@ async fn final_checks(
     shop: Arc<Shop>,
     mut shopper: Shopper,
     trace: Trace,
-) -> Result<Verdict, String> {
+) -> Result<(), String> {
     // Faults can overlap, so make sure that all nodes are running.
     cluster.start_all();
     let mut inspector = Inspector::new(&cluster);
@@ -189,29 +195,5 @@ async fn final_checks(
 
     shopper.reconnect();
     shop.final_reads(&mut shopper).await?;
-    check_disks(&mut cluster, &shop, &trace).await
-}
-
-fn report_violations(trace: &Trace, verdict: &Verdict) {
-    let Verdict {
-        lost,
-        diverged,
-        resurrected,
-        false_siblings,
-        refused_but_done,
-        ..
-    } = verdict;
-
-    for write in lost {
-        trace.add_problem(&write.why);
-    }
-    for cart in diverged {
-        trace.add_problem(format_args!(
-            "the replicas of {} differ: {:?}",
-            cart.key, cart.copies
-        ));
-    }
-    for why in resurrected.iter().chain(false_siblings).chain(refused_but_done) {
-        trace.add_problem(why);
-    }
+    read_disks(&mut cluster, &shop, &trace).await
 }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use cartwheel_check::{
-    Attempt, Change, Failure, History, KeyHistory, KeyKind, Operation, Outcome, Read, Reading, Write, WriteId,
+    Attempt, Change, Failure, KeyHistory, KeyKind, Outcome, Read, Reading, Write, WriteId,
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::cluster::{N, REQUEST_TIMEOUT};
 use crate::http::{Client, Reply};
@@ -25,7 +25,7 @@ pub struct Shop {
     trace: Trace,
     next_id: AtomicU64,
     closed: AtomicBool,
-    history: Mutex<History>,
+
     /// Everything that clients sent and received, by cart. Writes are in completion order.
     keys: Mutex<BTreeMap<String, KeyHistory>>,
 }
@@ -100,16 +100,12 @@ impl Shop {
         self.closed.store(true, Ordering::Relaxed);
     }
 
-    pub fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock()
-    }
-
-    pub fn is_repeated(&self, id: WriteId) -> bool {
-        self.keys
-            .lock()
-            .values()
-            .flat_map(|key| &key.writes)
-            .any(|write| write.id == id && write.is_repeated())
+    /// Records the writes that the disks of the homes of `cart` hold at the end.
+    pub fn add_stored(&self, cart: &str, writes: &BTreeSet<WriteId>) {
+        // A disk has no `ETag`, so each version counts as one that no client has read.
+        self.record(cart, |key| {
+            key.stored = Some(writes.iter().map(|write| (*write, 0)).collect())
+        });
     }
 
     pub fn key_histories(&self) -> Vec<KeyHistory> {
@@ -229,31 +225,17 @@ impl Shop {
         };
         let (written, attempts) = self.send(shopper, node, &put, attempts).await;
 
-        // Record the write twice: for the checkers of the guarantees, and for the check of the disks.
         let seen: Vec<WriteId> = versions.iter().map(|items| write_of(items)).collect();
         let write = Write {
             id: WriteId(id),
             client: shopper.number,
             change: Change::Put,
-            seen: seen.clone(),
+            seen,
             attempts,
+            what: format!("adds item {id}"),
+            acked_by: Vec::new(),
         };
         self.record(cart, |key| key.writes.push(write));
-        self.history().record(Operation {
-            id: WriteId(id),
-            client: shopper.number,
-            key: cart.to_owned(),
-            deletes: false,
-            seen: seen.into_iter().collect(),
-            what: format!("adds item {id}"),
-            outcome: if written.is_some() {
-                Outcome::Acked
-            } else {
-                Outcome::Unknown
-            },
-            ended_ns: self.trace.elapsed_ns(),
-            acked_by: Vec::new(),
-        });
         written.is_some()
     }
 

@@ -34,6 +34,8 @@ pub struct Internals {
     pub drift_max_ppm: u32,
     /// Writes that no disk knew of after a fault, and that had been reaped or replaced unread before.
     pub reaped: BTreeSet<crate::WriteId>,
+    /// Deletes of unknown outcome that no node has applied, and that therefore explain no missing value.
+    pub unapplied: BTreeSet<crate::WriteId>,
     /// Retried increments that may be counted again, because the counter had no room for their request IDs.
     pub recounted: Vec<crate::WriteId>,
     /// Retried writes that were applied twice under one attempt number, as when a client counts no attempts.

@@ -335,6 +335,9 @@ pub struct Judgement {
     /// Details of the first violations of each check. Omitted from JSON and ignored by `==`.
     #[serde(skip)]
     pub violations: Vec<Violation>,
+    /// What became of the plain writes of one run. Omitted from JSON, and ignored by `==` and [`Self::add`].
+    #[serde(skip)]
+    pub stored: crate::Verdict,
 }
 
 impl PartialEq for Judgement {
@@ -345,6 +348,7 @@ impl PartialEq for Judgement {
             exemptions,
             skipped,
             violations: _,
+            stored: _,
         } = self;
         *guarantees == other.guarantees
             && *service == other.service

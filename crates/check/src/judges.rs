@@ -187,6 +187,7 @@ impl HistoryChecker<'_> {
             let result = tally.result(why_unchecked, &mut self.judgement);
             self.judgement.guarantees.insert(guarantee, result);
         }
+        self.judgement.stored.lost.sort_by_key(|lost| lost.write);
         self.judgement
     }
 }

@@ -7,55 +7,39 @@
 //! - [`judge_guarantees`] checks Cartwheel's five [`Guarantee`]s against [`Observations`]: what clients sent
 //!   and received, the faults, and the final reads.
 //! - [`judge_service`] checks that gets stay available, and that throughput recovers after faults.
-//! - [`check_history`] compares the writes with what each replica holds at the end.
 //! - [`linearizability`] checks a stronger property, which Cartwheel does not guarantee.
 //!
 //! # Example
 //!
 //! ```
-//! use cartwheel_check::{Copies, Copy, Explanations, History, Operation, Outcome, WriteId, check_history};
+//! use cartwheel_check::*;
 //!
-//! let mut history = History::default();
-//! history.record(Operation {
-//!     id: WriteId(1),
-//!     client: 1,
-//!     key: "cart".into(),
-//!     seen: Default::default(),
-//!     deletes: false,
-//!     what: "adds milk".into(),
-//!     outcome: Outcome::Acked,
-//!     ended_ns: 1_000_000,
-//!     acked_by: Vec::new(),
-//! });
+//! let mut cart = KeyHistory::new("cart", KeyKind::Siblings);
+//! let attempt = Attempt { node: 1, began_ns: 0, ended_ns: 1_000, outcome: Outcome::Acked, failure: None };
+//! cart.writes.push(Write { id: WriteId(1), attempts: vec![attempt], ..Write::default() });
+//! cart.final_reads.push(Read { node: 2, ended_ns: 2_000, value: Reading::Versions(Vec::new()) });
 //!
-//! // The check passes if a replica still holds the write.
-//! let replica = Copy { node: "n1".into(), versions: [WriteId(1)].into() };
-//! let copies = Copies::from([("cart".to_owned(), vec![replica])]);
-//! assert!(check_history(&history, &copies, &Explanations::NONE).is_green());
-//!
-//! // Otherwise the write is reported as lost.
-//! let verdict = check_history(&history, &Copies::new(), &Explanations::NONE);
-//! assert_eq!(verdict.lost[0].write.id, WriteId(1));
+//! let mut observations = Observations::default();
+//! observations.keys.push(cart);
+//! let judgement = judge_guarantees(&observations);
+//! assert_eq!(judgement.guarantees[&Guarantee::Kept].violations(), 1);
+//! assert_eq!(judgement.stored.lost[0].write, WriteId(1));
 //! ```
 
 #![warn(missing_docs)]
 
-mod convergence;
-mod durability;
 mod history;
 mod internals;
 mod judgement;
 mod judges;
-mod knowledge;
+
 pub mod linearizability;
 mod observations;
-mod supersession;
+
 mod verdict;
 mod violation;
 
-pub use convergence::diverged;
-pub use durability::lost;
-pub use history::{Copies, Copy, History, Operation, Outcome, WriteId};
+pub use history::{Outcome, WriteId};
 pub use internals::{FailedGet, Internals, Load, Peaks, ServiceLog};
 pub use judgement::{CheckResult, Checker, Exemption, Guarantee, Judgement, Service, Skip};
 pub use judges::{judge_guarantees, judge_service};
@@ -63,6 +47,6 @@ pub use observations::{
     Attempt, Change, Delays, ErrorKind, Failure, KeyHistory, KeyKind, Listing, Observations, Outage, Part,
     Read, Reading, Write,
 };
-pub use supersession::{SupersededVersion, false_siblings, refused_but_done, resurrected};
-pub use verdict::{DivergedKey, Explanations, LostWrite, Verdict, check_history};
+
+pub use verdict::{LostWrite, Verdict, WriteCounts};
 pub use violation::{Violation, ViolationKind};

@@ -86,6 +86,9 @@ pub struct KeyHistory {
     pub reads: Vec<Read>,
     /// The reads taken after the cluster healed and all writes ended.
     pub final_reads: Vec<Read>,
+    /// The versions on the disks of the key's homes at the end, as in [`Reading::Versions`]. If there is no such view,
+    /// the last final read stands for it.
+    pub stored: Option<Vec<(WriteId, u64)>>,
     /// Whether each remove of a set lists in [`Write::seen`] the adds of its elements that its context covers.
     /// It need list only those that were acknowledged before it was sent. Otherwise the checker assumes that a
     /// remove may have seen any earlier add.
@@ -128,7 +131,7 @@ pub enum KeyKind {
 }
 
 /// One write, with all its attempts.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Write {
     /// The write's ID, unique within the run.
     pub id: WriteId,
@@ -140,6 +143,10 @@ pub struct Write {
     pub seen: Vec<WriteId>,
     /// The attempts, in chronological order.
     pub attempts: Vec<Attempt>,
+    /// A description for reports, such as `adds item 17`.
+    pub what: String,
+    /// The nodes whose acknowledgements formed the quorum, if known.
+    pub acked_by: Vec<u32>,
 }
 
 impl Write {
@@ -162,6 +169,15 @@ impl Write {
             .filter(|attempt| attempt.outcome != Outcome::Refused)
             .count()
             > 1
+    }
+
+    /// Returns when the client first got an acknowledgement.
+    pub fn acked_ns(&self) -> Option<u64> {
+        let acked = self
+            .attempts
+            .iter()
+            .filter(|attempt| attempt.outcome == Outcome::Acked);
+        acked.map(|attempt| attempt.ended_ns).min()
     }
 
     /// Returns the start of the first attempt.
@@ -187,10 +203,11 @@ impl Write {
 }
 
 /// The effect that a client asks for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
     /// Stores a plain value or assigns a register. The value identifies the write to readers.
+    #[default]
     Put,
     /// Deletes the versions that the client had seen.
     Delete,

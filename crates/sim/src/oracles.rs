@@ -25,13 +25,14 @@ mod repair;
 mod requests;
 #[cfg(test)]
 pub(crate) mod test_history;
+mod totals;
 mod updates;
 pub(crate) mod versions;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Violation, ViolationKind, WriteId};
+use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::StoreMark;
@@ -48,7 +49,6 @@ use self::evidence::request_samples::RequestSamples;
 use self::evidence::settled_ring::SettledRing;
 use self::evidence::stale_disks::{NodesInDoubt, StaleDisks};
 use self::evidence::version_drops::VersionDrops;
-pub(crate) use self::findings::Findings;
 use self::findings::found;
 use self::inspection::InspectionSchedule;
 use self::membership::cancels;
@@ -70,9 +70,7 @@ use self::requests::deadlines::DeadlineOracle;
 use self::requests::fences::FenceOracle;
 use self::requests::listing::ListingOracle;
 use self::requests::overlap::OverlapOracle;
-pub(crate) use self::requests::progress::{Attempts, ProgressOracle};
 use self::requests::quorum::QuorumOracle;
-pub(crate) use self::requests::quorum::needs::requested_needs;
 use self::requests::recovery::RecoveryOracle;
 use self::requests::regular_reads::RegularOracle;
 use self::requests::saved_state::SavedStateOracle;
@@ -83,7 +81,6 @@ use self::versions::change_log::ChangeLog;
 use self::versions::contexts::ContextOracle;
 use self::versions::data_types::DataTypeOracle;
 use self::versions::dots::DotOracle;
-pub use self::versions::dots::NodeStart;
 use self::versions::expiry::ExpiryOracle;
 use self::versions::growth::GrowthOracle;
 use self::versions::ledger::LedgerOracle;
@@ -99,12 +96,16 @@ use crate::util::words::{join, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Loss;
 
+pub(crate) use self::findings::Findings;
+pub(crate) use self::requests::progress::{Attempts, ProgressOracle};
+pub(crate) use self::requests::quorum::needs::requested_needs;
+pub use self::versions::dots::NodeStart;
+
 /// Dispatches the events of a run to the oracles, and collects the violations they find.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     pub findings: Findings,
-    /// Details of the first lost writes.
-    pub lost: Vec<Violation>,
+    pub totals: totals::Totals,
     /// The node's ring before the current input, if that is an operator's cancel.
     pub cancelled_ring: Option<Ring>,
     inspections: InspectionSchedule,

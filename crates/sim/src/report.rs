@@ -1,5 +1,6 @@
 //! The report of a simulated run, and its comparison with the scenario's expectations.
 
+mod diverged;
 mod expectation;
 pub(crate) mod experiment;
 pub(crate) mod failure;
@@ -17,7 +18,6 @@ mod verdict;
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::DivergedKey;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use self::timeline::TimelineEntry;
@@ -27,6 +27,7 @@ pub use cartwheel_check::{
     CheckResult, Checker, Exemption, Guarantee, Judgement, Service, Violation, ViolationKind,
 };
 
+pub use self::diverged::{DivergedKey, Replica};
 pub use self::expectation::{Amount, Expectation, Limit, Quantity};
 pub use self::measurements::{Measurements, NodeLoad, Traffic};
 pub use self::missed_fault::MissedFault;
@@ -174,25 +175,16 @@ impl Report {
     /// The maximum length of `lost` and `diverged`. Additional cases are only counted.
     pub const EXAMPLES_MAX: usize = 20;
 
-    /// Adds the checker's result to the measurements of a run, and compares them with the expectations.
-    pub(crate) fn judge(
-        mut self,
-        verdict: cartwheel_check::Verdict,
-        scenario: &ScenarioFile,
-        keys: u64,
-    ) -> Self {
+    /// Adds the `diverged` keys to the measurements of a run, and compares them with the expectations.
+    pub(crate) fn judge(mut self, diverged: Vec<DivergedKey>, scenario: &ScenarioFile, keys: u64) -> Self {
         for fault in scenario.standing_faults() {
             *self.counters.entry(fault.counter).or_default() += 1;
         }
 
         let succeeded = self.gets.succeeded + self.puts.succeeded;
         self.availability = succeeded as f64 / self.operations() as f64;
-        self.acked_writes += verdict.acked_writes;
-        self.lost_writes += verdict.lost.len() as u64;
-        self.lost.extend(verdict.lost.into_iter().map(|lost| lost.why));
-        self.lost.truncate(Self::EXAMPLES_MAX);
-        self.diverged_keys = verdict.diverged.len() as u64;
-        self.diverged = verdict.diverged.into_iter().take(Self::EXAMPLES_MAX).collect();
+        self.diverged_keys = diverged.len() as u64;
+        self.diverged = diverged.into_iter().take(Self::EXAMPLES_MAX).collect();
 
         let lost = Violations {
             count: self.lost_writes,

@@ -4,7 +4,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cartwheel_check::{Copies, Copy, Explanations, History, Operation, Outcome, WriteId, check_history};
+use cartwheel_check::{
+    Attempt, KeyHistory, KeyKind, Observations, Outcome, Write, WriteId, judge_guarantees,
+};
 
 use crate::cluster::Node;
 use crate::http::{Response, get, put_as};
@@ -23,7 +25,8 @@ pub struct CartWorkload {
     is_stopped: AtomicBool,
     /// The result of each attempt, for each request that failed at all nodes.
     failed_requests: Mutex<Vec<Vec<String>>>,
-    history: Mutex<History>,
+    /// Each write, with its cart.
+    writes: Mutex<Vec<(u64, Write)>>,
 }
 
 /// Stops the clients when dropped, so that they also stop after a panic.
@@ -57,15 +60,15 @@ impl CartWorkload {
             next_id: AtomicU64::new(1),
             is_stopped: AtomicBool::new(false),
             failed_requests: Mutex::default(),
-            history: Mutex::default(),
+            writes: Mutex::default(),
         }
     }
 
     pub fn acknowledged_count(&self) -> usize {
-        self.history
-            .lock()
-            .expect("the lock is not poisoned")
-            .acked()
+        let writes = self.writes.lock().expect("the lock is not poisoned");
+        writes
+            .iter()
+            .filter(|(_, write)| write.outcome() == Outcome::Acked)
             .count()
     }
 
@@ -132,55 +135,71 @@ impl CartWorkload {
             put_as(node, &path(cart), &request, current.vclock(), &body)
         });
         let own = |version: &Vec<u64>| WriteId(*version.last().expect("an id"));
-        self.history
+        let ended_ns =
+            u64::try_from(self.began.elapsed().as_nanos()).expect("the duration fits into 64 bits");
+        let attempt = Attempt {
+            node: 1,
+            began_ns: 0,
+            ended_ns,
+            outcome: if written.is_some() {
+                Outcome::Acked
+            } else {
+                Outcome::Unknown
+            },
+            failure: None,
+        };
+        let write = Write {
+            id: WriteId(id),
+            client,
+            seen: versions.iter().map(own).collect(),
+            attempts: vec![attempt],
+            what: format!("adds item {id}"),
+            ..Write::default()
+        };
+        self.writes
             .lock()
             .expect("the lock is not poisoned")
-            .record(Operation {
-                id: WriteId(id),
-                client,
-                key: path(cart),
-                deletes: false,
-                seen: versions.iter().map(own).collect(),
-                what: format!("adds item {id}"),
-                outcome: if written.is_some() {
-                    Outcome::Acked
-                } else {
-                    Outcome::Unknown
-                },
-                ended_ns: u64::try_from(self.began.elapsed().as_nanos())
-                    .expect("the duration fits into 64 bits"),
-                acked_by: Vec::new(),
-            });
+            .push((cart, write));
     }
 
     /// Asserts that each node has every acknowledged write, or a later write that descends from it. Returns
     /// the number of acknowledged writes.
     pub fn assert_no_write_lost(self, nodes: &[&Node]) -> u64 {
-        let history = self.history.into_inner().expect("the lock is not poisoned");
-        let verdict = check_history(&history, &copies(nodes), &Explanations::NONE);
+        let mut writes = self.writes.into_inner().expect("the lock is not poisoned");
+        writes.sort_by_key(|(_, write)| write.id);
+
+        let mut observations = Observations::default();
+        for cart in 0..CARTS {
+            let mut key = KeyHistory::new(path(cart), KeyKind::Siblings);
+            let of_cart = writes.iter().filter(|(of, _)| *of == cart);
+            key.writes = of_cart.map(|(_, write)| write.clone()).collect();
+
+            let held = held_writes(nodes[0], cart);
+            for node in &nodes[1..] {
+                assert_eq!(
+                    held_writes(node, cart),
+                    held,
+                    "{} differs on {}",
+                    key.name,
+                    node.name
+                );
+            }
+            key.stored = Some(held.into_iter().map(|write| (write, 0)).collect());
+            assert_items_present(&key, nodes[0], cart);
+            observations.keys.push(key);
+        }
+
         // Old versions that reappear are not checked. They are allowed if a request was executed twice, which
         // a client cannot detect.
-        assert!(
-            verdict.lost.is_empty() && verdict.diverged.is_empty(),
-            "{verdict:#?}"
-        );
-        assert_items_present(&history, nodes[0]);
-        verdict.acked_writes
+        let verdict = judge_guarantees(&observations).stored;
+        assert!(verdict.lost.is_empty(), "{verdict:#?}");
+        verdict.writes.acked
     }
 }
 
-fn copies(nodes: &[&Node]) -> Copies {
-    (0..CARTS)
-        .map(|cart| (path(cart), nodes.iter().map(|node| copy(node, cart)).collect()))
-        .collect()
-}
-
-fn copy(node: &Node, cart: u64) -> Copy {
+fn held_writes(node: &Node, cart: u64) -> BTreeSet<WriteId> {
     let last = |value: &String| WriteId(*items(value).last().expect("an id"));
-    Copy {
-        node: node.name.clone(),
-        versions: read_versions(node, cart).iter().map(last).collect(),
-    }
+    read_versions(node, cart).iter().map(last).collect()
 }
 
 fn read_versions(node: &Node, cart: u64) -> Vec<String> {
@@ -190,16 +209,15 @@ fn read_versions(node: &Node, cart: u64) -> Vec<String> {
 }
 
 /// Checks directly that no acknowledged item is missing, without the checker.
-fn assert_items_present(history: &History, node: &Node) {
-    for cart in 0..CARTS {
-        let kept: BTreeSet<u64> = read_versions(node, cart)
-            .iter()
-            .flat_map(|value| items(value))
-            .collect();
-        let missing: Vec<&Operation> = history
-            .acked()
-            .filter(|write| write.key == path(cart) && !kept.contains(&write.id.0))
-            .collect();
-        assert!(missing.is_empty(), "{missing:#?}");
-    }
+fn assert_items_present(key: &KeyHistory, node: &Node, cart: u64) {
+    let kept: BTreeSet<u64> = read_versions(node, cart)
+        .iter()
+        .flat_map(|value| items(value))
+        .collect();
+    let acked = key
+        .writes
+        .iter()
+        .filter(|write| write.outcome() == Outcome::Acked);
+    let missing = Vec::from_iter(acked.filter(|write| !kept.contains(&write.id.0)));
+    assert!(missing.is_empty(), "{missing:#?}");
 }

@@ -25,6 +25,7 @@ fn write(id: u64, change: Change, seen: &[u64], outcomes: &[Outcome]) -> Write {
         change,
         seen,
         attempts,
+        ..Write::default()
     }
 }
 
@@ -467,4 +468,79 @@ fn nothing_holds_without_a_case_or_without_final_reads() {
     assert_eq!(unchecked(&observations), 0);
     observations.keys[0].final_reads.clear();
     assert_eq!(unchecked(&observations), 4);
+}
+
+/// Judges `writes` against disks that hold `held`.
+fn stored(writes: &[Write], held: &[u64], change: impl FnOnce(&mut Observations)) -> crate::Verdict {
+    let mut observations = run(KeyKind::Siblings, writes, versions(&[]));
+    observations.keys[0].final_reads.clear();
+    observations.keys[0].stored = Some(held.iter().map(|id| (WriteId(*id), 0)).collect());
+    change(&mut observations);
+    judge_guarantees(&observations).stored
+}
+
+fn lost(verdict: &crate::Verdict) -> Vec<u64> {
+    verdict.lost.iter().map(|lost| lost.write.0).collect()
+}
+
+#[test]
+fn the_disks_must_hold_each_write_or_one_that_has_seen_it() {
+    let writes = [put(1, &[]), put(2, &[1]), put(3, &[1])];
+    assert!(stored(&writes, &[2, 3], |_| {}).is_green());
+    assert_eq!(lost(&stored(&writes, &[2], |_| {})), [3]);
+
+    let destroyed = stored(&writes, &[2], |run| _ = run.destroyed.insert(WriteId(3)));
+    assert_eq!(lost(&destroyed), [3], "an exemption does not make it less lost");
+    let undone = stored(&writes, &[2], |run| run.rollbacks.push(3 * SECOND..=4 * SECOND));
+    assert_eq!((lost(&undone), undone.writes.acked), (vec![], 2));
+}
+
+#[test]
+fn a_tombstone_may_be_gone_only_with_what_it_has_deleted() {
+    let writes = [put(1, &[]), write(2, Change::Delete, &[1], &[Acked])];
+    assert!(stored(&writes, &[], |_| {}).is_green());
+
+    let returned = stored(&writes, &[1], |_| {});
+    assert_eq!((lost(&returned), returned.resurrected.len()), (vec![2], 1));
+    let pruned = stored(&writes, &[1], |run| _ = run.forgotten.insert(WriteId(1)));
+    assert!(pruned.is_green() && pruned.explained == 1);
+}
+
+#[test]
+fn a_delete_that_no_node_has_applied_explains_no_loss() {
+    let writes = [put(1, &[]), write(2, Change::Delete, &[1], &[Unknown])];
+    assert!(stored(&writes, &[], |_| {}).is_green());
+
+    let unapplied = stored(&writes, &[], |run| {
+        _ = run.internals.get_or_insert_default().unapplied.insert(WriteId(2))
+    });
+    assert_eq!(lost(&unapplied), [1]);
+}
+
+#[test]
+fn the_disks_hold_no_refused_write_and_no_sibling_that_another_has_seen() {
+    let writes = [
+        put(1, &[]),
+        write(2, Change::Put, &[1], &[Unknown]),
+        write(3, Change::Put, &[], &[Refused]),
+    ];
+    let verdict = stored(&writes, &[1, 2, 3], |_| {});
+    let checks = Vec::from_iter(
+        verdict
+            .wrong_versions()
+            .map(|found| (&found.check[..], found.write)),
+    );
+    assert_eq!(
+        checks,
+        [
+            ("SiblingBound", Some(WriteId(1))),
+            ("RefusedNotDone", Some(WriteId(3)))
+        ]
+    );
+}
+
+#[test]
+fn no_write_is_lost_if_nothing_was_read() {
+    let verdict = stored(&[put(1, &[])], &[], |run| run.keys[0].stored = None);
+    assert_eq!((verdict.writes.acked, lost(&verdict)), (1, vec![]));
 }

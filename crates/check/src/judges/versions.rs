@@ -9,6 +9,8 @@
 //! final reads must show them as siblings. A missing one breaks `Kept` and `AllShown`, and a `w1` that is
 //! still there breaks `StaysDeleted`.
 
+mod stored;
+
 use super::{HistoryChecker, describe};
 use crate::history::{Outcome, WriteId};
 use crate::judgement::{Exemption, Guarantee, Skip};
@@ -95,6 +97,9 @@ pub(super) fn check(checker: &mut HistoryChecker<'_>, key: &KeyHistory) {
             lineage.check_kept(checker, read);
         }
     }
+    if key.kind != KeyKind::Register {
+        lineage.check_stored(checker);
+    }
 }
 
 fn versions(read: &Read) -> &[(WriteId, u64)] {
@@ -108,6 +113,13 @@ fn versions(read: &Read) -> &[(WriteId, u64)] {
 /// Returns whether `write` leaves a tombstone, because it is a delete or has expired.
 fn deletes(checker: &HistoryChecker<'_>, write: &Write) -> bool {
     write.change == Change::Delete || checker.observations.expired.contains(&write.id)
+}
+
+fn may_have_deleted(checker: &HistoryChecker<'_>, write: &Write) -> bool {
+    let mut internals = checker.observations.internals.iter();
+    deletes(checker, write)
+        && write.outcome() != Outcome::Refused
+        && !internals.any(|known| known.unapplied.contains(&write.id))
 }
 
 /// Returns the latest time at which `write` may have been applied. A write without a response, or an earlier
@@ -385,41 +397,38 @@ impl<'a> Lineage<'a> {
         });
     }
 
-    /// Returns which writes are accounted for by `read`: its versions, the deletes that may have been
-    /// applied, and everything their clients had seen.
-    fn survivors(&self, checker: &HistoryChecker<'_>, read: &Read) -> Vec<bool> {
-        let count = self.key.writes.len();
-        let mut is_shown = vec![false; count];
-        for index in self.shown(read) {
-            is_shown[index] = true;
+    /// Returns, for each write, whether it is among `versions`.
+    fn mark(&self, versions: &[(WriteId, u64)]) -> Vec<bool> {
+        let mut is_marked = vec![false; self.key.writes.len()];
+        for index in versions.iter().filter_map(|(id, _)| index_of(self.key, *id)) {
+            is_marked[index] = true;
         }
-
-        let is_applied_delete = self.applied_deletes(checker, &is_shown);
-        let took_effect = |index: usize| is_shown[index] || is_applied_delete[index];
-        let successors = self.successors(took_effect);
-        (0..count)
-            .map(|index| took_effect(index) || successors[index].is_some())
-            .collect()
+        is_marked
     }
 
-    /// Returns which writes are deletes that may have been applied. A read need not show tombstones, so a
-    /// delete in doubt counts, unless the read shows something that it would have deleted.
-    fn applied_deletes(&self, checker: &HistoryChecker<'_>, is_shown: &[bool]) -> Vec<bool> {
-        let has_shown_ancestor = self.descendants_of(|index| {
-            // A version with an excuse for returning is no evidence against a delete.
-            is_shown[index] && self.excuse_return(checker, index).is_none()
-        });
-
-        let mut is_applied_delete = Vec::with_capacity(is_shown.len());
-        for (write, is_contradicted) in self.key.writes.iter().zip(has_shown_ancestor) {
-            let is_applied = match write.outcome() {
-                Outcome::Acked => !is_contradicted || checker.undo_exemption(write).is_none(),
-                Outcome::Unknown => !is_contradicted,
-                Outcome::Refused => false,
-            };
-            is_applied_delete.push(is_applied && deletes(checker, write));
-        }
-        is_applied_delete
+    /// Returns which writes are accounted for: the shown ones, the deletes that may have been applied, and everything
+    /// their clients had seen.
+    ///
+    /// A tombstone may be hidden or reaped. So a delete counts unless something that it would have deleted is shown,
+    /// and even then if `is_certain`.
+    fn survivors(
+        &self,
+        checker: &HistoryChecker<'_>,
+        is_shown: &[bool],
+        is_certain: impl Fn(&Write) -> bool,
+    ) -> Vec<bool> {
+        // A version with an excuse for returning is no evidence against a delete.
+        let is_contradicted =
+            self.descendants_of(|index| is_shown[index] && self.excuse_return(checker, index).is_none());
+        let took_effect = |index: usize| {
+            let write = &self.key.writes[index];
+            is_shown[index]
+                || (may_have_deleted(checker, write) && (!is_contradicted[index] || is_certain(write)))
+        };
+        let successors = self.successors(took_effect);
+        (0..is_shown.len())
+            .map(|index| took_effect(index) || successors[index].is_some())
+            .collect()
     }
 
     /// Returns, for each write, whether its client had seen a root, directly or transitively.
@@ -505,7 +514,10 @@ impl<'a> Lineage<'a> {
 
     /// Checks that the final `read` accounts for every acknowledged value.
     fn check_kept(&self, checker: &mut HistoryChecker<'_>, read: &Read) {
-        let survives = self.survivors(checker, read);
+        // A durable delete whose values are shown breaks `StaysDeleted` instead.
+        let is_durable =
+            |write: &Write| write.outcome() == Outcome::Acked && checker.undo_exemption(write).is_none();
+        let survives = self.survivors(checker, &self.mark(versions(read)), is_durable);
         let is_concurrent = self.concurrent();
         let winners = Winners::of(&self.possible_winners(checker, read, &survives));
 

@@ -1,11 +1,11 @@
 //! The simulator's clients, running against real nodes with one task each.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cartwheel_check::{Exemption, Failure, WriteId};
+use cartwheel_check::{Exemption, Failure};
 use cartwheel_core::{ClientError, ClientOp, Key, Quorum};
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::index::{ClientIndex, KeyIndex};
@@ -16,9 +16,9 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
-use crate::OnOperation;
-use crate::http::{self, Outcome};
+use crate::http::Outcome;
 use crate::places::Places;
+use crate::{OnOperation, http};
 
 /// How long a client waits beyond its request's timeout, as in the simulator.
 const RESPONSE_TIME: Duration = Duration::from_millis(100);
@@ -44,9 +44,6 @@ pub struct ClientTasks {
 #[derive(Debug)]
 pub struct State {
     pub clients: Clients,
-    /// The tags of the versions that each write has created. A write with several tags was applied more than
-    /// once.
-    pub tags: BTreeMap<WriteId, BTreeSet<String>>,
     pub unexpected: Vec<String>,
     /// The node (counted from 1) and send time of each successful request.
     pub successes: Vec<(u32, u64)>,
@@ -59,19 +56,6 @@ impl State {
         let keys = self.clients.keys();
         let keys = KeyIndex::all(keys.len()).zip(keys.iter().cloned());
         keys.filter(|(_, key)| self.written.contains(key)).collect()
-    }
-
-    pub fn record_versions(&mut self, versions: Vec<(WriteId, String)>) {
-        for (write, tag) in versions {
-            self.tags.entry(write).or_default().insert(tag);
-        }
-    }
-
-    /// Returns whether a write was applied more than once because its client retried it. The second version
-    /// may then appear after the first was replaced.
-    pub fn was_retried_and_applied_twice(&self, write: WriteId) -> bool {
-        self.clients.truth().is_write_repeated(write)
-            && self.tags.get(&write).is_some_and(|tags| tags.len() > 1)
     }
 }
 
@@ -92,7 +76,7 @@ impl ClientTasks {
 
         let state = State {
             clients,
-            tags: BTreeMap::new(),
+
             unexpected: Vec::new(),
             successes: Vec::new(),
             written: BTreeSet::new(),
@@ -137,7 +121,7 @@ impl ClientTasks {
                 let outcome = http::send(self.nodes[ask.node.position()], &ask, time_limit).await;
                 let mut state = self.state();
                 state.written.insert(ask.key);
-                state.record_versions(outcome.versions);
+
                 next = state
                     .clients
                     .on_response(client, 0, outcome.result, outcome.may_have_arrived);
@@ -304,7 +288,6 @@ impl ClientTasks {
         {
             state.unexpected.push(format!("{}: {unexpected}", ask.key));
         }
-        state.record_versions(outcome.versions);
 
         let next = state
             .clients

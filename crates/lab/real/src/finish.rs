@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cartwheel_check::{
-    Copies, Copy, Explanations, History, Observations, Verdict, check_history, judge_guarantees,
-};
+use cartwheel_check::{Observations, judge_guarantees};
 use cartwheel_node::{ClusterReport, MemberState, PartitionReport, Report as Status};
 use cartwheel_sim::index::NodeIndex;
 use tokio::time::{Instant, sleep};
@@ -40,10 +38,9 @@ impl Runner<'_> {
         for node in self.test_cluster.nodes.iter().filter(|node| node.is_running()) {
             self.counters.read(node.http).await;
         }
-        let copies = match &unsettled {
-            None => Some(read_written_keys(&self.test_cluster, &self.client_tasks).await?),
-            Some(_) => None,
-        };
+        if unsettled.is_none() {
+            read_written_keys(&self.test_cluster, &self.client_tasks).await?;
+        }
 
         // A node survives some panics, but each is a bug.
         for node in &self.test_cluster.nodes {
@@ -62,19 +59,11 @@ impl Runner<'_> {
         observations.delays = outages::delays(self.scenario);
         let judgement = judge_guarantees(&observations);
 
-        let may_return = |write| state.was_retried_and_applied_twice(write);
-        let explanations = Explanations {
-            cause: &|_| None,
-            may_return: &may_return,
-        };
-        let verdict = check_copies(state.clients.history(), copies.as_ref(), &explanations);
-
         let ending = Ending {
             duration,
             settle_time: started_at.elapsed(),
             unsettled,
             judgement,
-            verdict,
         };
         Ok(Report::new(&self, &state, ending))
     }
@@ -116,17 +105,6 @@ impl Runner<'_> {
             }
             sleep(CHECK_INTERVAL).await;
         }
-    }
-}
-
-/// Checks the stored data. If it was not read, lost writes cannot be detected, so the verdict lists none.
-fn check_copies(history: &History, copies: Option<&Copies>, explanations: &Explanations) -> Verdict {
-    match copies {
-        Some(copies) => check_history(history, copies, explanations),
-        None => Verdict {
-            acked_writes: history.acked().count() as u64,
-            ..Verdict::default()
-        },
     }
 }
 
@@ -222,65 +200,24 @@ fn check_homes(
 }
 
 /// Reads every written key. All homes agree by now, so one node is enough.
-async fn read_written_keys(
-    test_cluster: &TestCluster,
-    client_tasks: &ClientTasks,
-) -> Result<Copies, PlayError> {
+async fn read_written_keys(test_cluster: &TestCluster, client_tasks: &ClientTasks) -> Result<(), PlayError> {
     let Some((number, _)) = test_cluster.report().await else {
         let error = std::io::Error::other("no node responds");
         return Err(PlayError::machine("reading the final state")(error));
     };
     let node = &test_cluster.nodes[number];
 
-    let mut copies = Copies::new();
     let keys = client_tasks.state().written_keys();
     for (index, key) in keys {
-        let (answer, tagged_versions) = http::read_all(node.http, &key)
+        let answer = http::read_all(node.http, &key)
             .await
             .map_err(PlayError::machine("reading the final state"))?;
-        let versions = tagged_versions.iter().map(|(write, _)| *write).collect();
-        client_tasks.state().record_versions(tagged_versions);
         client_tasks.state().clients.add_final_read(
             index,
             NodeIndex::from_position(number),
             client_tasks.now_ns(),
             &answer,
         );
-
-        let copy = Copy {
-            node: node.name.clone(),
-            versions,
-        };
-        copies.insert(key.to_string(), vec![copy]);
     }
-    Ok(copies)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use cartwheel_check::{Operation, Outcome, WriteId};
-
-    use super::*;
-
-    #[test]
-    fn writes_are_not_reported_lost_if_nothing_was_read() {
-        let mut history = History::default();
-        history.record(Operation {
-            id: WriteId(1),
-            client: 1,
-            key: "cart".to_owned(),
-            seen: BTreeSet::new(),
-            deletes: false,
-            what: "adds item 1".to_owned(),
-            outcome: Outcome::Acked,
-            ended_ns: 1,
-            acked_by: Vec::new(),
-        });
-        let verdict = check_copies(&history, None, &Explanations::NONE);
-        assert_eq!((verdict.acked_writes, verdict.lost.len()), (1, 0));
-        let verdict = check_copies(&history, Some(&Copies::new()), &Explanations::NONE);
-        assert_eq!(verdict.lost.len(), 1);
-    }
+    Ok(())
 }

@@ -10,14 +10,13 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use cartwheel_check::WriteId;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 use cartwheel_http::{Connection, versions};
 use cartwheel_sim::index::NodeIndex;
-use cartwheel_sim::workload::{OutgoingRequest, write_id};
+use cartwheel_sim::workload::OutgoingRequest;
 use http::header::{ACCEPT, CONTENT_TYPE, ETAG, HOST};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
@@ -35,8 +34,6 @@ pub struct Outcome {
     /// `None` if the connection broke before the response.
     pub result: Option<Result<Answer, ClientError>>,
     pub may_have_arrived: bool,
-    /// The versions that the node returned, each with its tag, which identifies its dot.
-    pub versions: Vec<(WriteId, String)>,
     /// A response that no node should send to such a request.
     pub unexpected: Option<String>,
     /// The status and the text of an error response.
@@ -63,7 +60,7 @@ impl Outcome {
         Self {
             result: None,
             may_have_arrived: true,
-            versions: Vec::new(),
+
             unexpected: None,
             error: None,
         }
@@ -112,8 +109,8 @@ pub async fn get_json<T: serde::de::DeserializeOwned>(node: SocketAddr, path: &s
     serde_json::from_slice(response.body()).map_err(io::Error::other)
 }
 
-/// Reads all versions of a key from all its homes. Also returns the write and the tag of each version.
-pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<(Answer, Vec<(WriteId, String)>)> {
+/// Reads all versions of a key from all its homes.
+pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<Answer> {
     let op = ClientOp::Get(ReadOptions {
         r: Quorum::All,
         sloppy: false,
@@ -132,9 +129,8 @@ pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<(Answer, Vec<(W
     match send(node, &ask, RESPONSE_TIMEOUT).await {
         Outcome {
             result: Some(Ok(answer)),
-            versions,
             ..
-        } => Ok((answer, versions)),
+        } => Ok(answer),
         Outcome {
             unexpected: Some(unexpected),
             ..
@@ -220,10 +216,7 @@ fn parse_response(ask: &OutgoingRequest, response: &Response<Bytes>) -> Outcome 
     let is_get = matches!(ask.op, ClientOp::Get(_));
     match response.status().as_u16() {
         status @ (200 | 300 | 404) if is_get || status != 404 => match parse_versions(response) {
-            Ok((answer, versions)) => Outcome {
-                versions,
-                ..Outcome::answered(Ok(answer))
-            },
+            Ok(answer) => Outcome::answered(Ok(answer)),
             Err(unexpected) => Outcome {
                 unexpected: Some(unexpected),
                 ..Outcome::unanswered()
@@ -258,9 +251,9 @@ fn describe(response: &Response<Bytes>) -> String {
 
 /// Converts a response that contains versions. HTTP responses do not include dots, so they are synthesized:
 /// from the tag for a value, and from the position in the response for a tombstone.
-fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, String)>), String> {
+fn parse_versions(response: &Response<Bytes>) -> Result<Answer, String> {
     let mut siblings = Vec::new();
-    let mut tags = Vec::new();
+
     for (position, version) in (1..).zip(versions(response)?) {
         let is_deleted = version
             .headers
@@ -274,9 +267,7 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
         let tag = tag(&version.headers);
         let mut hasher = DefaultHasher::new();
         (&tag, &version.value).hash(&mut hasher);
-        if let Some(write) = write_id(&version.value) {
-            tags.push((write, tag));
-        }
+
         siblings.push(synthetic_version(Value::Data(version.value), hasher.finish()));
     }
 
@@ -284,13 +275,12 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
         Some(vclock) => context(vclock.as_bytes())?,
         None => Context::EMPTY,
     };
-    let answer = Answer {
+    Ok(Answer {
         siblings: Siblings::from_versions(siblings),
         seen: Some(seen),
         dot: None,
         by: Vec::new(),
-    };
-    Ok((answer, tags))
+    })
 }
 
 /// Wraps `value` in placeholder metadata. Each `identity` gets its own actor, so the versions are concurrent.
@@ -339,7 +329,7 @@ mod tests {
             .status(300)
             .header(CONTENT_TYPE, "multipart/mixed; boundary=XyZ");
         let response = response.body(Bytes::from_static(body)).expect("a response");
-        let (answer, _) = parse_versions(&response).expect("an answer");
+        let answer = parse_versions(&response).expect("an answer");
         let values: Vec<_> = answer
             .siblings
             .versions()

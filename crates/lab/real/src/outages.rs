@@ -253,6 +253,7 @@ mod tests {
             change: Change::Put,
             seen: Vec::new(),
             attempts,
+            ..Write::default()
         });
         drop_unproven_overloads(&mut keys);
         let is_excused = |attempt: &Attempt| attempt.failure.as_ref().unwrap().limit.is_some();

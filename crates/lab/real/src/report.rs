@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use cartwheel_check::{CheckResult, Judgement, Verdict};
+use cartwheel_check::{CheckResult, Judgement, Verdict, Violation};
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::{Measurements, Requests, percent};
 use cartwheel_sim::scenario::Counter;
@@ -71,7 +71,6 @@ pub(crate) struct Ending {
     /// Why the cluster did not settle, if it did not.
     pub unsettled: Option<String>,
     pub judgement: Judgement,
-    pub verdict: Verdict,
 }
 
 #[derive(Debug, Serialize)]
@@ -152,7 +151,7 @@ impl From<Measurements> for ClientFigures {
 }
 
 impl Report {
-    pub(crate) fn new(runner: &Runner<'_>, state: &State, ending: Ending) -> Self {
+    pub(crate) fn new(runner: &Runner<'_>, state: &State, mut ending: Ending) -> Self {
         let Runner {
             scenario, fault_log, ..
         } = runner;
@@ -180,6 +179,7 @@ impl Report {
 
         let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         Self {
+            verdict: std::mem::take(&mut ending.judgement.stored),
             judgement: ending.judgement,
             build: cartwheel_sim::BUILD,
             missed_faults: fault_log.missed_faults(scenario),
@@ -200,7 +200,7 @@ impl Report {
             odd: state.unexpected.clone(),
             unmet,
             file_error: clients.file_error().map(str::to_owned),
-            verdict: ending.verdict,
+
             availability,
             is_available: availability_min <= 0.0 || availability >= availability_min,
             linearizable,
@@ -230,7 +230,7 @@ impl Report {
     /// Summarizes the run, and names every reason for which it is red.
     fn headline(&self) -> String {
         let verdict = &self.verdict;
-        let acked = verdict.acked_writes;
+        let acked = verdict.writes.acked;
         let writes = counted(acked as usize, "acknowledged write");
         let mut parts = vec![match (&self.unsettled, verdict.lost.len()) {
             (Some(_), _) => format!("{writes}, the cluster did not settle"),
@@ -346,13 +346,14 @@ impl Report {
         }
 
         let verdict = &self.verdict;
-        let lost: Vec<String> = verdict.lost.iter().map(|lost| lost.why.clone()).collect();
+        let lost: Vec<String> = verdict.lost.iter().map(|lost| lost.describe(None)).collect();
+        let sentences = |found: &[Violation]| Vec::from_iter(found.iter().map(|one| one.sentence.clone()));
         for (name, found) in [
             ("not injected", &self.missed_faults),
             ("lost", &lost),
-            ("resurrected", &verdict.resurrected),
-            ("false sibling", &verdict.false_siblings),
-            ("applied", &verdict.refused_but_done),
+            ("resurrected", &sentences(&verdict.resurrected)),
+            ("false sibling", &sentences(&verdict.false_siblings)),
+            ("applied", &sentences(&verdict.refused_but_done)),
             ("ended", &self.ended),
             ("odd answer", &self.odd),
             ("not reached", &self.unmet),

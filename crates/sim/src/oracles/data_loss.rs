@@ -106,7 +106,8 @@ impl Oracle {
 
     /// Returns whether a copy has a deleted version of `key`, and the write that replaced its tombstone is on none.
     fn has_lost_a_delete(&self, snapshot: &ClusterSnapshot<'_>, key: &Key) -> bool {
-        let (truth, deletes) = (snapshot.truth, &self.known.reaped_tombstones);
+        let truth = snapshot.truth;
+        let deletes = &self.known.reaped_tombstones;
         let copies = Vec::from_iter(snapshot.readable_copies(key));
         copies.iter().flat_map(|held| held.versions()).any(|version| {
             let is_deleted =

@@ -15,9 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use cartwheel_check::{
-    CheckResult, Copies, Copy, Judgement, Outcome, Verdict, Violation, ViolationKind, WriteId,
-};
+use cartwheel_check::{CheckResult, Judgement, Violation, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
@@ -49,9 +47,6 @@ pub(crate) struct Checkpoints {
     abandoned_ns_max: u64,
     /// The verdicts for the forgotten writes.
     judgement: Judgement,
-    pub acked_writes: u64,
-    pub lost: Violations,
-    pub deletes: u64,
 }
 
 #[derive(Debug)]
@@ -87,7 +82,7 @@ impl Checkpoint {
             settled_changes: BTreeSet::new(),
         };
         for write in run.clients.pending_writes() {
-            checkpoint.keep(truth, write.id);
+            checkpoint.keep(truth, write);
         }
         for (key, states) in &states {
             checkpoint.keep_stored(run, key, states);
@@ -189,9 +184,10 @@ impl Checkpoint {
             truth.known_to(oldest.into_iter())
         });
 
-        for write in run.clients.history().acked() {
-            if let Some(key) = truth.key_of(write.id)
-                && until_ns.get(&key).is_some_and(|ns| *ns < write.ended_ns)
+        for write in run.clients.log.writes() {
+            if let Some(acked_ns) = write.acked_ns()
+                && let Some(key) = truth.key_of(write.id)
+                && until_ns.get(&key).is_some_and(|ns| *ns < acked_ns)
                 && one_value.contains(&keys[key.position()])
             {
                 self.keep(truth, write.id);
@@ -316,16 +312,25 @@ impl Checkpoints {
         };
 
         let states = states_of_affected_keys(run, &obsolete);
-        self.check_obsolete_writes(run, &obsolete, &states, &undone);
 
         // Later checks will find again what remains, so count only what disappears with the old writes.
-        let with_old_writes = run.check_keys(&states);
+        let mut with_old_writes = run.check_keys(&states);
+        let truth = run.clients.truth();
+        let mut lost = mem::take(&mut with_old_writes.stored.lost);
+        lost.retain(|lost| truth.is_obsolete(lost.write, &obsolete));
+        let held = states
+            .iter()
+            .map(|(key, state)| (*key, truth.of_siblings(state).collect()));
+        run.count_lost(lost, &held.collect());
+
         let is_old = |request| has_begun(&requests_begun, request);
         let undone_before = run.clients.log.count_acknowledged(&undone);
         run.clients.forget(&obsolete, is_old);
         run.meter.undone_writes += undone_before - run.clients.log.count_acknowledged(&undone);
         let without_them = run.check_keys(&states);
         self.judgement.add(&difference(&with_old_writes, &without_them));
+        run.oracle
+            .count_writes(with_old_writes.stored.writes.without(without_them.stored.writes));
 
         run.oracle
             .forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
@@ -333,45 +338,6 @@ impl Checkpoints {
         self.judgement.add(&run.judge_service(&old_gets));
         forget_old_outages(run, at_ns);
         run.meter.count(Counter::Checkpoints);
-    }
-
-    /// Checks that `states` have lost none of the `obsolete` writes, and adds those writes to the totals.
-    fn check_obsolete_writes(
-        &mut self,
-        run: &mut Evidence<'_>,
-        obsolete: &Obsolete,
-        states: &BTreeMap<KeyIndex, Siblings>,
-        undone: &BTreeSet<WriteId>,
-    ) {
-        let truth = run.clients.truth();
-        let mut history = run.oracle.with_known_outcomes(run.clients.history(), undone);
-        for write in run.clients.pending_writes() {
-            history.record(write);
-        }
-        history.retain(|write| {
-            truth
-                .key_of(write.id)
-                .is_some_and(|key| states.contains_key(&key))
-        });
-
-        let copies = as_single_copies(run.clients, states);
-        let (Verdict { mut lost, .. }, mut displaced) = run.check_history(&history, &copies);
-        lost.retain(|lost| truth.is_obsolete(lost.write.id, obsolete));
-        displaced.retain(|write| truth.is_obsolete(*write, obsolete));
-        run.meter.displaced_writes += displaced.len() as u64;
-
-        history.retain(|write| truth.is_obsolete(write.id, obsolete));
-        run.oracle.count_cases(&history);
-        self.acked_writes += history.acked().count() as u64;
-        self.deletes += history
-            .writes()
-            .filter(|write| write.deletes && write.outcome == Outcome::Acked)
-            .count() as u64;
-
-        run.note_lost(&lost);
-        self.lost.count += lost.len() as u64;
-        self.lost.examples.extend(lost.into_iter().map(|lost| lost.why));
-        self.lost.examples.truncate(Violations::EXAMPLES_MAX);
     }
 }
 
@@ -387,19 +353,6 @@ fn states_of_affected_keys(run: &Evidence<'_>, obsolete: &Obsolete) -> BTreeMap<
     keys.into_iter()
         .map(|key| (key, run.state_on_disks(key)))
         .collect()
-}
-
-/// Presents each key's merged state to the checker as its only copy.
-fn as_single_copies(clients: &Clients, states: &BTreeMap<KeyIndex, Siblings>) -> Copies {
-    let mut copies = Copies::new();
-    for (key, state) in states {
-        let copy = Copy {
-            node: "all nodes".into(),
-            versions: clients.truth().of_siblings(state).collect(),
-        };
-        copies.insert(clients.key(*key).to_string(), vec![copy]);
-    }
-    copies
 }
 
 /// Returns when the scheduled deliveries and storage requests, and the current pauses and stalls, are over.

@@ -1,19 +1,19 @@
 //! Checks the disks against what clients wrote, and gives the guarantee checkers their view of a run: the
 //! requests, the faults and the final reads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use cartwheel_check::{
-    Copies, Copy, Delays, DivergedKey, History, Judgement, KeyHistory, KeyKind, LostWrite, Observations,
-    Outage, Outcome, ServiceLog, Verdict, Violation, ViolationKind, WriteId, judge_guarantees, judge_service,
+    Change, Delays, Judgement, KeyHistory, KeyKind, LostWrite, Observations, Outage, Outcome, ServiceLog,
+    Verdict, Violation, ViolationKind, WriteId, judge_guarantees, judge_service,
 };
 use cartwheel_core::Key;
 use cartwheel_core::version::{Policy, Siblings};
 
-use super::checkpoints::Checkpoints;
 use crate::oracles::Oracle;
 use crate::oracles::evidence::version_drops::Order;
 use crate::report::{CONVERGE, Report, Violations};
+use crate::report::{DivergedKey, Replica};
 use crate::run::faults::Faults;
 use crate::run::observers::meter::Meter;
 use crate::scenario::counter::Counter;
@@ -23,6 +23,9 @@ use crate::workload::Clients;
 use crate::world::event_queue::EventQueue;
 use crate::world::network::Network;
 use crate::world::nodes::Nodes;
+
+/// The writes whose versions each key has on disk.
+pub(crate) type HeldWrites = BTreeMap<KeyIndex, Vec<WriteId>>;
 
 /// The state of a run, borrowed for checking. Checking may complete and trim the run's records, but cannot
 /// schedule an event or change a node.
@@ -38,44 +41,38 @@ pub(crate) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    /// Checks the disks against the clients' writes, and finalizes the findings and counters.
-    pub fn check_disks(&mut self, checkpoints: &Checkpoints) -> Verdict {
+    /// Runs the final checks of the oracles, and shows the checkers what the homes hold.
+    pub fn check_disks(&mut self) {
         let undone = self.clients.undo(&self.faults.undone_periods());
-        let mut history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
-        // If `settle` ran out, a write that is still pending may have superseded acknowledged ones.
-        for write in self.clients.pending_writes() {
-            history.record(write);
-        }
-
-        // If no mechanism makes the homes converge, it is enough that one of them has a write.
-        let copies = if self.scenario.cluster.converges() {
-            self.copies_by_home()
-        } else {
-            self.merged_copies()
-        };
-        let (mut verdict, displaced) = self.check_history(&history, &copies);
-        self.meter.displaced_writes += displaced.len() as u64;
         self.meter.undone_writes += self.clients.log.count_acknowledged(&undone);
-        self.note_lost(&verdict.lost);
-        verdict.diverged = self.diverged_keys();
-        self.finish_counters(&history, &verdict, checkpoints);
 
         let ring = self.nodes.latest_ring();
+        for key in KeyIndex::all(self.clients.keys().len()) {
+            let homes = self.nodes.home_states(&ring, self.clients.key(key));
+            let states = Vec::from_iter(homes.map(|(_, state)| state));
+            // If no mechanism makes the homes converge, it is enough that one of them has a write.
+            if self.scenario.cluster.converges() {
+                self.clients.add_stored(key, &states);
+            } else {
+                let policy = self.scenario.policy();
+                let merged = states
+                    .iter()
+                    .fold(Siblings::default(), |all, state| all.merge(state, policy));
+                self.clients.add_stored(key, &[&merged]);
+            }
+        }
+
         let snapshot = self
             .nodes
             .snapshot(self.queue, self.clients.truth(), self.network);
         let shared = self.oracle.ledger.shared_states(&snapshot);
         self.oracle
             .check_change_logs(shared.iter(), &self.faults.undone_periods());
-        self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
-        verdict
+        self.oracle.finish(&snapshot, &ring);
     }
 
     /// Gives the meter the totals of the network, the oracles and the clients.
-    fn finish_counters(&mut self, history: &History, verdict: &Verdict, checkpoints: &Checkpoints) {
-        let deletes = history
-            .writes()
-            .filter(|write| write.deletes && write.outcome == Outcome::Acked);
+    fn finish_counters(&mut self, stored: &Verdict) {
         for (counter, count) in [
             (Counter::MessagesLost, self.network.lost),
             (Counter::MessagesDuplicated, self.network.duplicated),
@@ -84,9 +81,9 @@ impl Evidence<'_> {
                 Counter::RequestsDoneTwice,
                 self.oracle.once_per_request.applied_twice_count(),
             ),
-            (Counter::FalseSiblingsExplained, verdict.explained),
+            (Counter::FalseSiblingsExplained, stored.explained),
             (Counter::ValuesExpired, self.oracle.expiry.expired_count),
-            (Counter::Deletes, deletes.count() as u64 + checkpoints.deletes),
+            (Counter::Deletes, self.oracle.totals.deletes),
         ] {
             if count > 0 {
                 self.meter.set_counts([(counter, count)]);
@@ -95,21 +92,29 @@ impl Evidence<'_> {
         self.meter.set_counts(self.clients.counts().clone());
     }
 
-    pub(crate) fn note_lost(&mut self, lost: &[LostWrite]) {
-        let key_of = |write| Some(self.clients.key(self.clients.truth().key_of(write)?).clone());
-        self.oracle.note_lost(self.queue.now(), lost, key_of);
+    /// Counts the `lost` writes, except those that were overwritten later.
+    pub(crate) fn count_lost(&mut self, mut lost: Vec<LostWrite>, held: &HeldWrites) {
+        if !lost.is_empty() {
+            let drops = &self.oracle.version_drops;
+            let overwritten = self.take_overwritten(&mut lost, held).into_iter();
+            let displaced =
+                overwritten.filter(|write| drops.order_of_replacement(*write) == Some(Order::Concurrent));
+            self.meter.displaced_writes += displaced.count() as u64;
+        }
+        let key_of = |write| Some(self.clients.key(self.clients.truth().key_of(write)?));
+        self.oracle.count_lost(self.queue.now(), &lost, key_of);
     }
 
     /// Returns everything the oracles found, plus sample requests that can explain a missed expectation.
-    pub fn violations(&self, verdict: &Verdict) -> Vec<Violation> {
+    pub fn violations(&self, diverged: &[DivergedKey]) -> Vec<Violation> {
         let Oracle {
             findings,
-            lost,
+            totals,
             request_samples,
             ..
         } = &*self.oracle;
-        let mut violations: Vec<_> = lost.iter().chain(&findings.facts).cloned().collect();
-        for DivergedKey { key, .. } in verdict.diverged.iter().take(Violations::EXAMPLES_MAX) {
+        let mut violations: Vec<_> = totals.first_lost.iter().chain(&findings.facts).cloned().collect();
+        for DivergedKey { key, .. } in diverged.iter().take(Violations::EXAMPLES_MAX) {
             let facts = Violation::of(ViolationKind::Diverged).key(key);
             violations.push(facts.found_by(CONVERGE, format!("replicas of {key} differ")));
         }
@@ -133,31 +138,13 @@ impl Evidence<'_> {
         None
     }
 
-    /// Also returns the acknowledged writes that lost to a concurrent one, and were overwritten later.
-    pub(crate) fn check_history(&self, history: &History, copies: &Copies) -> (Verdict, Vec<WriteId>) {
-        let mut verdict = self.oracle.check_history(history, copies);
-        if verdict.lost.is_empty() {
-            return (verdict, Vec::new());
-        }
-
-        let mut displaced = self.take_overwritten(&mut verdict.lost, copies);
-        displaced.retain(|write| {
-            self.oracle.version_drops.order_of_replacement(*write) == Some(Order::Concurrent)
-        });
-        (verdict, displaced)
-    }
-
     /// Takes from `lost` the writes that a single-value bucket has dropped, and that later puts have
     /// overwritten. A write that lost to an earlier one stays, because it never took effect.
-    fn take_overwritten(&self, lost: &mut Vec<LostWrite>, copies: &Copies) -> Vec<WriteId> {
+    fn take_overwritten(&self, lost: &mut Vec<LostWrite>, held: &HeldWrites) -> Vec<WriteId> {
         let truth = self.clients.truth();
         let keys = self.clients.keys();
         let until_ns = self.clients.overwritten_until_ns(|key| {
-            let copies = copies
-                .get(&keys[key.position()].to_string())
-                .into_iter()
-                .flatten();
-            let mut survivors = truth.known_to(copies.flat_map(|copy| &copy.versions).copied());
+            let mut survivors = truth.known_to(held.get(&key).into_iter().flatten().copied());
             // A delete survives the reaping of its tombstone.
             survivors.join(&self.oracle.reaped_tombstones().shown_by(
                 truth,
@@ -168,78 +155,59 @@ impl Evidence<'_> {
         });
 
         let drops = &self.oracle.version_drops;
-        let overwritten = lost.extract_if(.., |LostWrite { write, .. }| {
-            if let Some((_, dropped_ns)) = drops.replacement(write.id)
-                && let Some(key) = truth.key_of(write.id)
+        let overwritten = lost.extract_if(.., |&mut LostWrite { write, acked_ns, .. }| {
+            if let Some((_, dropped_ns)) = drops.replacement(write)
+                && let Some(key) = truth.key_of(write)
                 && let Some(period) = self.oracle.findings.one_value.period(&keys[key.position()])
             {
                 dropped_ns >= *period.start()
-                    && until_ns.get(&key).is_some_and(|ns| write.ended_ns <= *ns)
-                    && drops.order_of_replacement(write.id) != Some(Order::Earlier)
+                    && until_ns.get(&key).is_some_and(|ns| acked_ns <= *ns)
+                    && drops.order_of_replacement(write) != Some(Order::Earlier)
             } else {
                 false
             }
         });
-        overwritten.map(|lost| lost.write.id).collect()
+        overwritten.map(|lost| lost.write).collect()
     }
 
     /// Returns the keys whose homes differ, even if only by holding different versions of the same write.
-    fn diverged_keys(&self) -> Vec<DivergedKey> {
+    pub fn diverged_keys(&self) -> Vec<DivergedKey> {
         let ring = self.nodes.latest_ring();
+        let describe = |key: &Key| {
+            let states = self.nodes.home_states(&ring, key);
+            DivergedKey {
+                key: key.to_string(),
+                copies: states
+                    .map(|(home, state)| self.replica(home.to_string(), state))
+                    .collect(),
+            }
+        };
+
         let keys = self
             .clients
             .keys()
             .iter()
             .filter(|key| !self.nodes.homes_agree_on(&ring, key));
-        let names: BTreeSet<String> = keys.map(Key::to_string).collect();
-        if names.is_empty() {
-            return Vec::new();
-        }
-
-        self.copies_by_home()
-            .into_iter()
-            .filter(|(key, _)| names.contains(key))
-            .map(|(key, copies)| DivergedKey { key, copies })
-            .collect()
-    }
-
-    fn copies_by_home(&self) -> Copies {
-        let ring = self.nodes.latest_ring();
-        let mut copies = Copies::new();
-        for key in self.clients.keys() {
-            let states = self.nodes.home_states(&ring, key);
-            let of_key = states.map(|(home, state)| self.copy(home.to_string(), state));
-            copies.insert(key.to_string(), of_key.collect());
-        }
-        copies
-    }
-
-    fn merged_copies(&self) -> Copies {
-        let ring = self.nodes.latest_ring();
-        let policy = self.scenario.policy();
-        let mut copies = Copies::new();
-        for key in self.clients.keys() {
-            let states = self.nodes.home_states(&ring, key);
-            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
-            copies.insert(key.to_string(), vec![self.copy("all homes".into(), &merged)]);
-        }
-        copies
+        let mut diverged = Vec::from_iter(keys.map(describe));
+        diverged.sort_by(|one, other| one.key.cmp(&other.key));
+        diverged
     }
 
     /// Describes the `state` of `node` by the writes that created its versions.
-    fn copy(&self, node: String, state: &Siblings) -> Copy {
+    fn replica(&self, node: String, state: &Siblings) -> Replica {
         let writes = state.versions().iter().filter_map(|version| {
             self.clients
                 .truth()
                 .of_version(version)
                 .or_else(|| self.clients.log.change_of(version.request))
         });
-        Copy {
+        Replica {
             node,
             versions: writes.collect(),
         }
     }
 
+    /// Judges all keys, and counts the violations on their disks as those of oracles.
     pub fn judge_guarantees(&mut self, final_listings: Vec<cartwheel_check::Listing>) -> Judgement {
         let mut observations = self.observations();
         observations.final_listings = final_listings;
@@ -247,7 +215,21 @@ impl Evidence<'_> {
         observations.keys = histories
             .map(|(key, history)| self.with_kind(KeyIndex::from_position(key), history))
             .collect();
-        judge_guarantees(&observations)
+        let mut judgement = judge_guarantees(&observations);
+
+        let mut stored = std::mem::take(&mut judgement.stored);
+        let mut held = HeldWrites::new();
+        for (key, history) in KeyIndex::all(self.clients.keys().len()).zip(&observations.keys) {
+            held.insert(
+                key,
+                history.stored.iter().flatten().map(|(write, _)| *write).collect(),
+            );
+        }
+        self.oracle.count_writes(stored.writes);
+        self.count_lost(std::mem::take(&mut stored.lost), &held);
+        self.oracle.add_wrong_versions(&stored);
+        self.finish_counters(&stored);
+        judgement
     }
 
     pub fn judge_service(&self, log: &ServiceLog) -> Judgement {
@@ -286,6 +268,15 @@ impl Evidence<'_> {
             .internals
             .insert(self.oracle.facts.internals(self.queue.now()));
         internals.reaped.clone_from(&self.oracle.reaped_before_loss);
+        let deletes = self
+            .clients
+            .log
+            .writes()
+            .filter(|write| write.change == Change::Delete && write.outcome() == Outcome::Unknown);
+        internals.unapplied = deletes
+            .map(|write| write.id)
+            .filter(|write| !self.oracle.has_applied(*write))
+            .collect();
         let recounted = self.oracle.data_types.recounted.iter();
         internals.recounted = recounted
             .filter_map(|request| self.clients.log.change_of(*request))

@@ -9,7 +9,7 @@ mod change_history;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check as check;
-use cartwheel_check::{Attempt, Failure, KeyHistory, KeyKind, Operation, Outcome, WriteId};
+use cartwheel_check::{Attempt, Failure, KeyHistory, KeyKind, Outcome, WriteId};
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, ListingError};
@@ -65,7 +65,7 @@ struct AppWrite {
     /// The number of attempts in flight.
     running: usize,
     /// Set only for a put or a delete.
-    operation: Option<Operation>,
+    id: Option<WriteId>,
     /// Whether an attempt has ended without being refused.
     may_be_done: bool,
     is_acked: bool,
@@ -334,10 +334,10 @@ impl Clients {
         self.app.used_ids.insert(request, ());
 
         let first = self.log.histories[key.position()].writes.len();
-        let (entries, operation) = match &sent.op {
+        let (entries, id) = match &sent.op {
             ClientOp::Put { context, value, .. } => {
-                let operation = self.begin_put(client, key, now_ns, request, context, value);
-                (first..first + 1, Some(operation))
+                let id = self.begin_put(client, key, now_ns, request, context, value);
+                (first..first + 1, Some(id))
             }
             ClientOp::Update { op, context, .. } => {
                 let entries = self.begin_update(client, key, request, op, context.as_ref());
@@ -353,7 +353,7 @@ impl Clients {
             entries,
             attempts: 0,
             running: 0,
-            operation,
+            id,
             may_be_done: false,
             is_acked: false,
         };
@@ -392,7 +392,7 @@ impl Clients {
         request: RequestId,
         context: &Context,
         value: &Value,
-    ) -> Operation {
+    ) -> WriteId {
         let seen = self.app.seen_with(&self.truth, key, context);
         let deletes = *value == Value::Tombstone;
         let id = self.truth.begin(key, &seen, deletes);
@@ -414,22 +414,12 @@ impl Clients {
             client,
             change,
             seen: seen.iter().copied().collect(),
-            attempts: Vec::new(),
+            what: what.into(),
+            ..check::Write::default()
         };
         self.log.histories[key.position()].writes.push(entry);
 
-        let key = self.keyspace.name(key).to_owned();
-        Operation {
-            id,
-            client,
-            key,
-            seen,
-            deletes,
-            what: what.into(),
-            outcome: Outcome::Unknown,
-            ended_ns: u64::MAX,
-            acked_by: Vec::new(),
-        }
+        id
     }
 
     /// Ends an attempt. `failure` describes what a failed write would have needed.
@@ -516,7 +506,7 @@ impl Clients {
         // Only the first acknowledgement of a write goes into the ground truth.
         let answer = match answer {
             Some(answer) if !write.is_acked => answer,
-            _ => return write.operation.as_ref().map(|operation| operation.id),
+            _ => return write.id,
         };
         write.is_acked = true;
 
@@ -532,12 +522,10 @@ impl Clients {
                 .add_change(change, self.keyspace.key(write.key).clone());
         }
 
-        let operation = write.operation.as_mut()?;
-        operation.ended_ns = now_ns;
-        operation.acked_by = answer.by.iter().map(ToString::to_string).collect();
-        let began_ns = self.log.histories[write.key.position()].writes[write.entries.start].began_ns();
-        self.truth.set_times(operation.id, began_ns, Some(now_ns));
-        let id = operation.id;
+        let id = write.id?;
+        let entry = &mut self.log.histories[write.key.position()].writes[write.entries.start];
+        entry.acked_by = super::log::numbers(&answer.by);
+        self.truth.set_times(id, entry.began_ns(), Some(now_ns));
         self.truth.mark_acknowledged(id);
         Some(id)
     }
@@ -552,7 +540,7 @@ impl Clients {
         let AppWrites { writes, mut keys, .. } = std::mem::take(&mut self.app);
         for write in writes {
             let key = &mut keys[write.key.position()];
-            self.complete_application_write(write, key, destroyed);
+            Self::complete_application_write(&write, key, destroyed);
         }
 
         for (index, key) in keys.into_iter().enumerate() {
@@ -570,33 +558,16 @@ impl Clients {
         }
     }
 
-    fn complete_application_write(
-        &mut self,
-        write: AppWrite,
-        key: &mut AppKey,
-        destroyed: &BTreeSet<RequestId>,
-    ) {
+    fn complete_application_write(write: &AppWrite, key: &mut AppKey, destroyed: &BTreeSet<RequestId>) {
         if let Some(changes) = &mut key.changes
             && write.may_be_applied()
         {
             changes.note_maybe_applied(write.request);
-            let is_put_or_delete = write.operation.is_some();
+            let is_put_or_delete = write.id.is_some();
             let has_lost_several_entries = destroyed.contains(&write.request) && write.entries.len() > 1;
             if is_put_or_delete || has_lost_several_entries {
                 changes.history.kind = KeyKind::Opaque;
             }
-        }
-
-        if let Some(operation) = write.operation
-            && !key.is_ambiguous
-        {
-            let entry = &self.log.histories[write.key.position()].writes[write.entries.start];
-            let ended_ns = operation.ended_ns.min(entry.ended_ns());
-            self.history.record(Operation {
-                outcome: entry.outcome(),
-                ended_ns,
-                ..operation
-            });
         }
     }
 }

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use cartwheel_check::{Failure, History, KeyHistory, WriteId};
+use cartwheel_check::{Failure, KeyHistory, WriteId};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::Policy;
+use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_core::{Answer, Key};
 
 use super::Truth;
@@ -57,7 +57,7 @@ pub struct Clients {
     pub(crate) visit_log: VisitLog,
     pub(crate) log: RequestLog,
     pub(super) truth: Truth,
-    pub(super) history: History,
+
     /// The puts made without reading the key in the same visit, each with its start time.
     pub(super) overwrites: BTreeMap<WriteId, u64>,
     pub(super) transcript: Option<Box<Transcript>>,
@@ -113,7 +113,7 @@ impl Clients {
             statistics: Statistics::new(scenario),
             visit_log: VisitLog::new(&spec.requests.listed),
             truth: Truth::default(),
-            history: History::default(),
+
             overwrites: BTreeMap::new(),
             transcript: None,
             app: AppWrites::default(),
@@ -160,11 +160,6 @@ impl Clients {
         self.schedule.file_error()
     }
 
-    /// Returns the writes as their clients observed them.
-    pub fn history(&self) -> &History {
-        &self.history
-    }
-
     /// Returns everything that the clients sent and received, for the checkers. Call this once, at the end of
     /// the run.
     pub fn take_key_histories(&mut self) -> Vec<KeyHistory> {
@@ -190,6 +185,11 @@ impl Clients {
         self.app.add_final_read(key, &answer.siblings);
         self.transcribe_final_read(key, now_ns, &answer.siblings);
         self.statistics.on_read(&self.truth, &answer.siblings);
+    }
+
+    /// Records what the disks of the homes of `key` hold at the end.
+    pub(crate) fn add_stored(&mut self, key: KeyIndex, states: &[&Siblings]) {
+        self.log.add_stored(&self.truth, key, states);
     }
 
     /// Records what the current attempt of a write would have needed. Call this before the client receives

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Operation, Outcome};
+use cartwheel_check::WriteId;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::version::{Siblings, Value};
+use cartwheel_core::version::Siblings;
 
 use super::Clients;
-use super::client::{Action, PendingWrite};
-use crate::util::index::{ClientIndex, KeyIndex};
+use super::client::Action;
+use crate::util::index::KeyIndex;
 
 /// The writes and changes that a run is about to forget.
 #[derive(Debug, Default)]
@@ -40,45 +40,21 @@ impl Clients {
         reads.map(|(key, (answer, _))| (*key, &answer.siblings))
     }
 
-    /// Returns the writes in flight, as if their clients had given up now.
-    pub(crate) fn pending_writes(&self) -> impl Iterator<Item = Operation> {
-        ClientIndex::all(self.clients.len())
-            .zip(&self.clients)
-            .filter_map(|(client, state)| {
-                let pending = state.pending.as_ref()?;
-                let Action::Writing(write) = &pending.action else {
-                    return None;
-                };
-                Some(self.operation(client, pending.key, write.clone(), Outcome::Unknown, u64::MAX))
+    /// Returns the puts and deletes in flight.
+    pub(crate) fn pending_writes(&self) -> impl Iterator<Item = WriteId> {
+        self.clients
+            .iter()
+            .filter_map(|client| match &client.pending.as_ref()?.action {
+                Action::Writing(write) => Some(write.id),
+                _ => None,
             })
-    }
-
-    pub(super) fn operation(
-        &self,
-        client: ClientIndex,
-        key: KeyIndex,
-        write: PendingWrite,
-        outcome: Outcome,
-        ended_ns: u64,
-    ) -> Operation {
-        Operation {
-            id: write.id,
-            client: client.number(),
-            key: self.keyspace.name(key).to_owned(),
-            seen: write.seen.writes,
-            deletes: write.value == Value::Tombstone,
-            what: write.what,
-            outcome,
-            ended_ns,
-            acked_by: Vec::new(),
-        }
     }
 
     /// Discards the obsolete writes. `is_old` returns whether all nodes have finished with a request.
     pub(crate) fn forget(&mut self, obsolete: &Obsolete, is_old: impl Fn(RequestId) -> bool) {
         self.truth.forget(obsolete, is_old);
         let truth = &self.truth;
-        self.history.retain(|write| !truth.is_forgotten(write.id));
+
         self.overwrites.retain(|write, _| !truth.is_forgotten(*write));
         self.statistics.forget(truth);
         self.log.forget(truth, obsolete);

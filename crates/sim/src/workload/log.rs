@@ -9,12 +9,12 @@ use cartwheel_check::{
 };
 use cartwheel_core::Answer;
 use cartwheel_core::datatype::{DataType, MergedValue, Op};
-use cartwheel_core::id::RequestId;
+use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::version::{Dot, Siblings, VersionVector};
 
-use super::changes::{self, Effect, Path};
+use super::changes::{Effect, Path};
 use super::keyspace::Keyspace;
-use super::{Obsolete, Truth};
+use super::{Obsolete, Truth, changes};
 use crate::scenario::KindSpec;
 use crate::util::index::{ClientIndex, KeyIndex, NodeIndex};
 
@@ -87,17 +87,29 @@ impl RequestLog {
             .any(|history| !history.writes.is_empty())
     }
 
+    /// Returns the writes of all keys, except the forgotten ones.
+    pub fn writes(&self) -> impl Iterator<Item = &Write> {
+        self.histories.iter().flat_map(|history| &history.writes)
+    }
+
+    /// Logs what the disks of the homes of a plain `key` hold at the end.
+    pub fn add_stored(&mut self, truth: &Truth, key: KeyIndex, states: &[&Siblings]) {
+        if self.is_plain(key) {
+            let versions = states.iter().flat_map(|state| tagged_writes(truth, state));
+            self.histories[key.position()].stored = Some(versions.collect());
+        }
+    }
+
     pub fn writes_during(&self, period: &RangeInclusive<u64>) -> impl Iterator<Item = WriteId> {
-        let writes = self.histories.iter().flat_map(|history| &history.writes);
-        writes
+        self.writes()
             .filter(|write| write.overlaps(period))
             .map(|write| write.id)
     }
 
     /// Returns how many of `writes` were acknowledged, and are not forgotten yet.
     pub fn count_acknowledged(&self, writes: &BTreeSet<WriteId>) -> u64 {
-        let all = self.histories.iter().flat_map(|history| &history.writes);
-        all.filter(|write| writes.contains(&write.id) && write.outcome() == Outcome::Acked)
+        self.writes()
+            .filter(|write| writes.contains(&write.id) && write.outcome() == Outcome::Acked)
             .count() as u64
     }
 
@@ -105,22 +117,12 @@ impl RequestLog {
         self.changes.get(&request).copied()
     }
 
-    pub fn begin_write(
-        &mut self,
-        client: ClientIndex,
-        history: usize,
-        id: WriteId,
-        change: Change,
-        seen: Vec<WriteId>,
-    ) {
-        let writes = &mut self.histories[history].writes;
-        self.pending.insert(client, (history, id));
-        writes.push(Write {
-            id,
+    pub fn begin_write(&mut self, client: ClientIndex, history: usize, write: Write) {
+        self.pending.insert(client, (history, write.id));
+        self.histories[history].writes.push(Write {
             client: client.number(),
-            change,
-            seen,
             attempts: Vec::with_capacity(1),
+            ..write
         });
     }
 
@@ -168,7 +170,16 @@ impl RequestLog {
         {
             seen = self.covered_adds(history, elements, &answer.context().0);
         }
-        self.begin_write(client, history, id, change, seen);
+        self.begin_write(
+            client,
+            history,
+            Write {
+                id,
+                change,
+                seen,
+                ..Write::default()
+            },
+        );
     }
 
     /// Returns the acknowledged adds of `elements` whose dots are in `context`.
@@ -184,14 +195,20 @@ impl RequestLog {
         covered.map(|write| write.id).collect()
     }
 
-    /// Logs the dot with which the pending write of `client` was acknowledged. Real nodes return none.
-    pub fn note_dot(&mut self, client: ClientIndex, dot: Option<Dot>) {
-        let Some((history, write)) = self.pending_write(client) else {
+    /// Logs how the pending write of `client` was acknowledged. Real nodes return no dot.
+    pub fn note_answer(&mut self, client: ClientIndex, answer: &Answer) {
+        let Some(&(history, id)) = self.pending.get(&client) else {
             return;
         };
-        match (&write.change, dot) {
-            (Change::Add(_), Some(dot)) => _ = self.dots_of_adds.insert(write.id, dot),
-            (Change::Add(_), None) => self.histories[history].removes_list_adds = false,
+        let history = &mut self.histories[history];
+        let Some(write) = history.writes.iter_mut().rfind(|write| write.id == id) else {
+            return;
+        };
+
+        write.acked_by = numbers(&answer.by);
+        match (&write.change, answer.dot) {
+            (Change::Add(_), Some(dot)) => _ = self.dots_of_adds.insert(id, dot),
+            (Change::Add(_), None) => history.removes_list_adds = false,
             _ => {}
         }
     }
@@ -348,11 +365,7 @@ impl RequestLog {
 
     /// Returns the start time of the oldest attempt that the `Writable` checker needs to examine.
     pub fn first_failure_ns(&self) -> Option<u64> {
-        let attempts = self
-            .histories
-            .iter()
-            .flat_map(|history| &history.writes)
-            .flat_map(|write| &write.attempts);
+        let attempts = self.writes().flat_map(|write| &write.attempts);
         let is_open = |attempt: &&Attempt| attempt.failure.is_some() || attempt.ended_ns == u64::MAX;
         attempts.filter(is_open).map(|attempt| attempt.began_ns).min()
     }
@@ -436,11 +449,21 @@ fn first_removes(writes: &[Write], adds: &BTreeSet<WriteId>) -> Vec<WriteId> {
 }
 
 fn versions(truth: &Truth, state: &Siblings) -> Reading {
-    let tagged = state
+    Reading::Versions(tagged_writes(truth, state).collect())
+}
+
+fn tagged_writes(truth: &Truth, state: &Siblings) -> impl Iterator<Item = (WriteId, u64)> {
+    state
         .versions()
         .iter()
-        .filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
-    Reading::Versions(tagged.collect())
+        .filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))))
+}
+
+pub(super) fn numbers(nodes: &[NodeId]) -> Vec<u32> {
+    nodes
+        .iter()
+        .map(|node| NodeIndex::from_id(*node).number())
+        .collect()
 }
 
 /// Returns a tag that, like the `ETag` of a real node, distinguishes versions and reveals nothing else.

@@ -1,7 +1,7 @@
 //! One request of a client, from its first attempt to its entry in the records.
 
 use cartwheel_check as check;
-use cartwheel_check::{Operation, Outcome};
+use cartwheel_check::Outcome;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Quorum, ReadOptions, WriteOptions};
@@ -213,8 +213,17 @@ impl Clients {
             check::Change::Put
         };
         let seen = write.seen.writes.iter().copied().collect();
-        self.log
-            .begin_write(client, key.position(), write.id, change, seen);
+        self.log.begin_write(
+            client,
+            key.position(),
+            check::Write {
+                id: write.id,
+                change,
+                seen,
+                what: write.what.clone(),
+                ..check::Write::default()
+            },
+        );
     }
 
     pub(super) fn next_request(&self, client: ClientIndex) -> RequestId {
@@ -258,7 +267,7 @@ impl Clients {
                 self.clients[client].last_node = Some(pending.node);
             }
             self.log.end_attempt(client, now_ns, Outcome::Acked);
-            self.log.note_dot(client, answer.dot);
+            self.log.note_answer(client, answer);
             self.log
                 .add_read(&self.truth, key, pending.node, now_ns, &answer.siblings);
         }
@@ -274,16 +283,10 @@ impl Clients {
             (Action::Writing(write), _) => {
                 self.truth
                     .set_times(write.id, pending.first_sent_ns, result.is_ok().then_some(now_ns));
-                let mut acked_by = Vec::new();
-                if let Ok(answer) = result {
+                if result.is_ok() {
                     self.truth.mark_acknowledged(write.id);
                     self.statistics.on_acknowledged(write.id);
-                    acked_by.extend(answer.by.iter().map(ToString::to_string));
                 }
-                self.history.record(Operation {
-                    acked_by,
-                    ..self.operation(client, key, write, outcome, now_ns)
-                });
             }
             (Action::Changing { op, context }, _) => {
                 let change = Change {

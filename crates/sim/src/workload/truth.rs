@@ -179,13 +179,6 @@ impl Truth {
         }
     }
 
-    /// Returns whether the client retried `write` after an attempt that may have been applied.
-    pub fn is_write_repeated(&self, write: WriteId) -> bool {
-        self.get(write)
-            .and_then(|write| write.request)
-            .is_some_and(|request| self.is_repeated(request))
-    }
-
     /// Returns the unique request ID of the write of `value`. Its client may have sent it under another
     /// write's ID.
     pub(crate) fn own_request(&self, sent: RequestId, value: &Value) -> RequestId {

@@ -1,6 +1,6 @@
 use super::*;
 use crate::Exemption::{CoordinatorFailed, DetectionTime, Overloaded, ShortTimeout, SizeLimit};
-use crate::{Change, CheckResult, Load, Service, ServiceLog, WriteId, judge_service};
+use crate::{Change, CheckResult, ServiceLog, WriteId, judge_service};
 
 const MS: u64 = 1_000_000;
 
@@ -76,6 +76,7 @@ impl Fixture {
             change: Change::Put,
             seen: Vec::new(),
             attempts: vec![attempt],
+            ..Write::default()
         };
         Case::of_write(&Timetables::of(&observations), &write, &write.attempts[0])
             .unwrap()

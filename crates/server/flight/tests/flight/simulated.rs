@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values};
+use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{NodeStep, Observers, ScenarioFile, StepCause};
 use tempfile::TempDir;
 
@@ -97,6 +98,11 @@ pub fn record_simulation(
     scenario.cluster.reap_batch_max = None;
     scenario.cluster.reap_candidates_max = None;
     scenario.cluster.reap_waiting_drops_max = None;
+    // Without a retention, the simulator tells a node that its disk cannot be old. No real node knows that.
+    scenario
+        .cluster
+        .tombstone_retention
+        .get_or_insert(Span::from_ms(604_800_000));
     scenario.run_observed(seed, observers);
     drop(recorders);
     RecordedRun { dir, inputs }

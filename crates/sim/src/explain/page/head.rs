@@ -1,10 +1,11 @@
 //! The texts of a report page: the verdict and its caveats.
 
-use cartwheel_check::{CheckResult, Checker, DivergedKey};
+use cartwheel_check::{CheckResult, Checker};
 use serde::Serialize;
 
 use crate::explain::text::faults::missed_fault;
 use crate::explain::text::verdict;
+use crate::report::DivergedKey;
 use crate::report::{Report, Verdict, describe_copies};
 use crate::scenario::file::ScenarioFile;
 use crate::util::words::{counted, plural, seconds};

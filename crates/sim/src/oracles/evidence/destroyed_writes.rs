@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Operation, WriteId};
+use cartwheel_check::{LostWrite, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 
@@ -68,8 +68,8 @@ impl DestroyedWrites {
     }
 
     /// Dates a loss that the checker has found. A write that no fault destroyed counts from its acknowledgement.
-    pub fn on_lost(&mut self, write: &Operation) {
-        let at_ns = self.times_ns.get(&write.id).copied().unwrap_or(write.ended_ns);
+    pub fn on_lost(&mut self, lost: &LostWrite) {
+        let at_ns = self.times_ns.get(&lost.write).copied().unwrap_or(lost.acked_ns);
         self.first_loss_ns = Some(self.first_loss_ns.map_or(at_ns, |first| first.min(at_ns)));
     }
 

@@ -1,7 +1,8 @@
 //! The final checks of a run, and the assembly of its report.
 
-use cartwheel_check::{Judgement, Violation};
+use cartwheel_check::Judgement;
 
+use crate::report::DivergedKey;
 use crate::report::experiment::figures_of;
 use crate::report::{Measurements, Report};
 use crate::run::Simulator;
@@ -17,17 +18,18 @@ impl Simulator<'_> {
             .emit_results(self.scenario, seed, &self.clients, &self.faults);
 
         let (gets, puts) = self.clients.requests();
-        let (checkpoints, mut evidence) = self.evidence();
-        let verdict = evidence.check_disks(checkpoints);
-        let violations = evidence.violations(&verdict);
+        let (_, mut evidence) = self.evidence();
+        evidence.check_disks();
+        let diverged = evidence.diverged_keys();
         let unfinished = self.unfinished();
         let progress = match self.host {
             Some(_) => Judgement::default(),
             None => self.oracle.progress.judge(self.scenario, &gets, &puts),
         };
-        let judgement = self.final_judgement(violations, &progress);
+        let judgement = self.final_judgement(&diverged, &progress);
 
         let findings = &self.oracle.findings;
+        let totals = &self.oracle.totals;
         let counts = self.meter.take_counts();
         let mut report = Report {
             judgement,
@@ -71,22 +73,26 @@ impl Simulator<'_> {
                     .meter
                     .measurements(self.scenario, &self.nodes, &self.network, &self.clients)
             },
-            acked_writes: self.checkpoints.acked_writes,
-            lost_writes: self.checkpoints.lost.count,
-            lost: self.checkpoints.lost.examples,
+            acked_writes: totals.acked,
+            lost_writes: totals.lost,
+            lost: totals
+                .first_lost
+                .iter()
+                .map(|lost| lost.sentence.clone())
+                .collect(),
             ..self.meter.into_report(self.queue.now())
         };
         report.counters = counts;
         report.add_linearizability(self.scenario, &self.clients);
 
-        let mut report = report.judge(verdict, self.scenario, self.clients.keys().len() as u64);
+        let mut report = report.judge(diverged, self.scenario, self.clients.keys().len() as u64);
         // Data type updates are added only now, so that they do not count as cases of `NoLostAck`.
         report.acked_writes += report.measurements.acked_changes;
         report
     }
 
-    /// Runs the checkers, and adds the verdicts of the checkpoints and the oracles' `violations`.
-    fn final_judgement(&mut self, violations: Vec<Violation>, progress: &Judgement) -> Judgement {
+    /// Runs the checkers, and adds the verdicts of the checkpoints and the oracles' violations.
+    fn final_judgement(&mut self, diverged: &[DivergedKey], progress: &Judgement) -> Judgement {
         let listings =
             self.calls
                 .listings
@@ -96,6 +102,7 @@ impl Simulator<'_> {
         let checks_service = self.host.is_none();
         let (_, mut evidence) = self.evidence();
         let mut judgement = evidence.judge_guarantees(listings);
+        let violations = evidence.violations(diverged);
         if checks_service {
             let log = std::mem::take(&mut evidence.oracle.facts.service.log);
             judgement.add(&evidence.judge_service(&log));

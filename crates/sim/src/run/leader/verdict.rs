@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Copy, DivergedKey, Outcome, Verdict, WriteId};
+use cartwheel_check::{Outcome, WriteId};
 
 use super::Run;
 use super::clients::answer;
@@ -13,6 +13,7 @@ use crate::report::{
     CheckResult, Guarantee, Judgement, Measurements, NO_LOST_ACK, NodeLoad, Report, Service, Traffic,
     Violations,
 };
+use crate::report::{DivergedKey, Replica};
 use crate::scenario::counter::Counter;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::{KeyIndex, NodeIndex};
@@ -77,13 +78,9 @@ impl Run<'_> {
         report.counters = counts;
         report.add_linearizability(self.scenario, &self.clients);
 
-        let verdict = Verdict {
-            diverged,
-            ..Verdict::default()
-        };
         let mut report = Report {
             acked_writes,
-            ..report.judge(verdict, self.scenario, self.clients.keys().len() as u64)
+            ..report.judge(diverged, self.scenario, self.clients.keys().len() as u64)
         };
         if !self.has_converged {
             report.oracles.insert(NO_LOST_ACK.into(), not_checked(NO_END));
@@ -126,7 +123,7 @@ impl Run<'_> {
                 .collect();
 
             if reads.iter().any(|(_, read)| read.write() != reads[0].1.write()) {
-                let copies = reads.iter().map(|(home, copy)| Copy {
+                let copies = reads.iter().map(|(home, copy)| Replica {
                     node: home.to_string(),
                     versions: copy.write().into_iter().collect(),
                 });

@@ -67,8 +67,7 @@ impl ChangeHistory {
                 id: new_id(),
                 client: client.number(),
                 change,
-                seen: Vec::new(),
-                attempts: Vec::new(),
+                ..Write::default()
             });
         }
         first..self.history.writes.len()
