@@ -40,7 +40,7 @@ use self::observers::recorder::Recorder;
 pub use self::observers::{NodeStep, Observers, StepCause, Totals};
 use self::operator::Operator;
 use self::standstill::Standstill;
-use self::verdict::Evidence;
+use self::verdict::Records;
 use crate::oracles::Oracle;
 use crate::report::experiment::figures_of;
 use crate::report::{Feature, Report, Verdict};
@@ -300,8 +300,8 @@ impl<'a> Simulator<'a> {
             .forget(now_ns, self.scenario.cluster.request_timeout.ns());
 
         self.meter.features.end_moment(now_ns, &self.nodes);
-        let (checkpoints, mut evidence) = self.evidence();
-        checkpoints.forget_old_writes(&mut evidence);
+        let (checkpoints, mut records) = self.records();
+        checkpoints.forget_old_writes(&mut records);
         self.audience.emit_recording(now_ns);
     }
 
@@ -399,8 +399,8 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    fn evidence(&mut self) -> (&mut Checkpoints, Evidence<'_>) {
-        let evidence = Evidence {
+    fn records(&mut self) -> (&mut Checkpoints, Records<'_>) {
+        let evidence = Records {
             scenario: self.scenario,
             queue: &self.queue,
             nodes: &self.nodes,

@@ -7,15 +7,17 @@ use std::fmt::{Debug, Display};
 
 use bytes::BytesMut;
 use cartwheel_check::ViolationKind;
-use cartwheel_core::Record;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::message::Message;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::version::Context;
+use cartwheel_core::{ClientOp, Input, Output, Record};
 use cartwheel_wire as wire;
 
 use super::Findings;
 use super::findings::found;
+use crate::oracles::facts::{Applied, Scene, Subscriber};
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{readable, seconds};
 use crate::world::network::message_role::classify;
@@ -53,6 +55,74 @@ impl Default for CodecOracle {
             clusters: 0,
             contexts: 0,
         }
+    }
+}
+
+impl Subscriber for CodecOracle {
+    fn received(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        node: NodeId,
+        input: &Input,
+    ) {
+        if let Input::Client(request) = input
+            && let ClientOp::Put { context, .. }
+            | ClientOp::Update {
+                context: Some(context),
+                ..
+            } = &request.op
+        {
+            self.on_context(
+                Origin {
+                    node,
+                    at_ns: snapshot.at_ns,
+                },
+                context,
+                findings,
+            );
+        }
+    }
+
+    fn emitted(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        node: NodeId,
+        output: &Output,
+    ) {
+        let origin = Origin {
+            node,
+            at_ns: snapshot.at_ns,
+        };
+        match output {
+            Output::Send { message, .. } => self.on_message(origin, message, findings),
+            Output::Storage(request) if let StorageOp::SaveCluster { cluster } = &request.op => {
+                self.on_cluster(origin, cluster, findings)
+            }
+            _ => {}
+        }
+    }
+
+    fn updated(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        node: NodeId,
+        applied: &Applied<'_>,
+    ) {
+        let record = || snapshot.disk(node).record(applied.key);
+        self.on_record(
+            Origin {
+                node,
+                at_ns: snapshot.at_ns,
+            },
+            record,
+            findings,
+        );
     }
 }
 

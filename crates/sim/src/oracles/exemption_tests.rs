@@ -3,24 +3,32 @@
 use std::sync::Arc;
 
 use cartwheel_check::{Exemption, WriteId};
-use cartwheel_core::id::RequestId;
+use cartwheel_core::{Answer, Event, Output, Update};
+use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Policy, Pruning, Value, Version};
-use cartwheel_core::{Answer, Output, Update};
 
+use crate::oracles::evidence::clocks::Clocks;
+use crate::oracles::evidence::excuses::Excuses;
+use crate::oracles::evidence::limits::is_too_large;
+use crate::oracles::repair::handoff::HandoffOracle;
+use crate::oracles::versions::expiry::ExpiryOracle;
+use crate::run::{Observers, Simulator};
+use crate::scenario::invariant::Invariant;
+use crate::util::index::NodeIndex;
+use crate::world::nodes::process::Process;
+use super::*;
 use super::evidence::one_value::Missing;
+use super::evidence::running_requests::PendingPut;
 use super::requests::durable::Claim;
-use super::requests::quorum::PendingPut;
 use super::requests::quorum::needs::QuorumNeeds;
 use super::test_history::{TestHistory, dot, key, siblings, version};
-use super::*;
-use crate::oracles::evidence::limits::is_too_large;
-use crate::run::{Observers, Simulator};
-use crate::world::nodes::process::Process;
+
+
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -102,6 +110,7 @@ impl Fixture {
         let ring = self.ring.clone();
         self.at(20, |oracle, now| {
             oracle
+                .checks
                 .hints_suffice
                 .on_put_acknowledged(now, coordinator, now.at_ns, &key(), write);
         });
@@ -127,8 +136,9 @@ impl Fixture {
         let write = self.write;
         let call = cartwheel_core::id::CallId(1);
         self.at(20, |oracle, now| {
-            oracle.overlap.on_put(now, homes[0], RequestId(1));
+            oracle.checks.overlap.on_put(now, homes[0], RequestId(1));
             oracle
+                .checks
                 .overlap
                 .on_put_acknowledged(now, homes[0], RequestId(1), &key(), write, &by);
         });
@@ -142,18 +152,19 @@ impl Fixture {
         self.at(
             30,
             |Oracle {
-                 overlap,
-                 known,
+                 checks,
+                 evidence,
                  findings,
                  ..
              },
              now| {
+                let overlap = &mut checks.overlap;
                 overlap.on_get(now, homes[0], call, &key());
                 overlap.on_get_response(
                     now,
                     (homes[0], call),
                     Some(&answer),
-                    &known.reaped_tombstones,
+                    &evidence.reaped_tombstones,
                     findings,
                 );
             },
@@ -189,7 +200,8 @@ fn a_refused_hint_needs_a_full_disk_during_the_put_and_no_other_hint() {
             process.config.repair.hints = false;
         }
         fixture.at(second, |oracle, now| {
-            oracle.on_hint_refused(now, fallback, home, &key());
+            let refused = Output::Event(Event::HintRefused { home, key: key() });
+            oracle.on_output(now, NodeIndex::from_id(fallback), &refused);
         });
         let needless = fixture.oracle.findings.violations(Invariant::HintLive);
         assert_eq!(needless.count, u64::from(!is_full));
@@ -243,7 +255,7 @@ fn a_lost_copy_on_another_node_excuses_a_home_only_if_it_had_the_hint() {
             let holder = fixture.nodes[1];
             fixture.store(1, hint_place.map(|place| fixture.nodes[place]));
             fixture.at(20, |oracle, now| {
-                oracle.hints_suffice.on_stored(now, holder, &key());
+                oracle.checks.hints_suffice.on_stored(now, holder, &key());
             });
             fixture.lose_key(1);
         })
@@ -259,7 +271,7 @@ fn a_stopped_coordinator_excuses_only_the_puts_that_it_had_not_finished() {
     let excuse = |has_finished| {
         Fixture::new().excuse_of_missing_hint_after(|fixture| {
             if has_finished {
-                fixture.at(20, |oracle, now| oracle.hints_suffice.finish_puts(now));
+                fixture.at(20, |oracle, now| oracle.checks.hints_suffice.finish_puts(now));
             }
             let coordinator = NodeIndex::from_id(fixture.nodes[0]);
             fixture.processes[coordinator.position()].node = None;
@@ -311,7 +323,12 @@ fn a_write_that_is_gone_when_acknowledged_counts_as_destroyed_only_if_a_fault_hi
             oracle.on_put_acknowledged(now, coordinator, put, &answer);
             oracle.inspect(now);
         });
-        fixture.oracle.destroyed.writes().contains(&fixture.write)
+        fixture
+            .oracle
+            .evidence
+            .destroyed
+            .writes()
+            .contains(&fixture.write)
     };
 
     assert!(is_destroyed(19, 0));
@@ -336,21 +353,27 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
             fence: 0,
             is_conditional: false,
         };
-        let requests = &mut fixture.oracle.known.replica_requests;
+        let requests = &mut fixture.oracle.evidence.replica_requests;
         requests.on_message(sent_second * SECOND, node, &message);
         if is_acknowledged {
             requests.on_acknowledgement(node, op, home);
         }
         fixture.lose_key(0);
         fixture.at(22, |oracle, now| {
-            oracle.handoff.on_write_acknowledged(now, &key(), write);
+            oracle.evidence.acked.insert(now.truth, &key(), write);
             let removal = repair::handoff::Removal {
                 node,
                 key: &key(),
                 state: &state,
                 requested_ns: now.at_ns,
             };
-            oracle.check_last_copy(now, removal, &[vec![home]]);
+            HandoffOracle::check_last_copy(
+                now,
+                &oracle.evidence,
+                removal,
+                &[vec![home]],
+                &mut oracle.findings,
+            );
         });
         fixture.oracle.findings.violations(Invariant::HandoffSafe).count
     };
@@ -368,15 +391,20 @@ fn a_handoff_needs_all_homes_of_the_moment_when_it_was_requested() {
         let state = siblings(&[version(dot(1, 1), &[], 1)]);
         (0..holders).for_each(|place| fixture.store(place, None));
         fixture.at(20, |oracle, now| {
-            oracle.handoff.on_drop_requested(now, node, &key());
-            let homes = oracle.handoff.receivers(node, &key()).unwrap();
+            let homes = now.homes_by_ring(&key());
             let removal = repair::handoff::Removal {
                 node,
                 key: &key(),
                 state: &state,
                 requested_ns: now.at_ns,
             };
-            HandoffOracle::on_handoff(now, &oracle.known.losses, removal, &homes, &mut oracle.findings);
+            HandoffOracle::on_handoff(
+                now,
+                &oracle.evidence.losses,
+                removal,
+                &homes,
+                &mut oracle.findings,
+            );
         });
         fixture.oracle.findings.violations(Invariant::HandoffSafe).count
     };
@@ -427,7 +455,14 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
         let ended = siblings(&[ended]);
         let node = fixture.nodes[0];
         fixture.at(20, |oracle, now| {
-            expiry.on_update(now, node, &key(), &siblings(&[]), &ended, &mut oracle.findings);
+            expiry.on_update(
+                now,
+                &Clocks::new(&scenario),
+                node,
+                &key(),
+                (&siblings(&[]), &ended),
+                &mut oracle.findings,
+            );
         });
         fixture.oracle.findings.violations(Invariant::Expires).count
     };
@@ -440,7 +475,7 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
 fn a_node_may_delete_expired_values_only_once_it_has_read_most_clocks() {
     let violations = |clocks_read, now| {
         let mut fixture = Fixture::with(|scenario| scenario.expiry = Some(Default::default()));
-        let mut expiry = ExpiryOracle::new(&fixture.scenario);
+
         let clocks = &mut fixture.processes[0].peer_clocks.last;
         while clocks.len() > clocks_read {
             clocks.pop_last();
@@ -456,7 +491,7 @@ fn a_node_may_delete_expired_values_only_once_it_has_read_most_clocks() {
             op,
         })];
         fixture.at(20, |oracle, now| {
-            expiry.on_step(now, NodeIndex::from_number(1), &outputs, &mut oracle.findings);
+            oracle.on_step(now, NodeIndex::FIRST, &outputs);
         });
         fixture.oracle.findings.violations(Invariant::Expires).count
     };
@@ -470,10 +505,11 @@ fn a_restored_disk_that_serves_no_earlier_ring_is_no_rival() {
     let excuse = Fixture::new().excuse_of_stale_get(|fixture| {
         fixture.at(20, |oracle, now| {
             oracle
+                .checks
                 .overlap
                 .on_ring_changed(now, NodeId(1), &mut oracle.findings);
+            oracle.publish(now, |oracle, scene| oracle.disk_restored(scene, NodeId(1)));
         });
-        fixture.oracle.overlap.on_disk_restored(NodeId(1));
     });
     assert_eq!(excuse, None);
 }
@@ -559,27 +595,28 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
 fn a_lost_disk_is_no_first_start_in_a_founded_cluster() {
     let mut fixture = Fixture::new();
     let home = fixture.nodes[0];
-    let reader = fixture.nodes[1];
+
     fixture.at(
         20,
         |Oracle {
-             recovery, findings, ..
+             evidence, findings, ..
          },
          now| {
-            recovery.on_disk_lost(now, home);
-            recovery.on_start(now, home, findings);
-            recovery.on_empty_reply(now, home, reader, &key(), findings);
+            evidence.recoveries.on_disk_lost(now, home);
+            evidence.recoveries.on_start(now, home, findings);
+            assert!(evidence.recoveries.lacks(now, home, &key()));
         },
     );
-    assert_eq!(fixture.excuse(Invariant::QuorumTruth), None);
 }
 
 #[test]
 fn a_member_that_has_recovered_is_no_reason_to_keep_old_data() {
     let mut fixture = Fixture::new();
     let stale = fixture.nodes[0];
-    fixture.oracle.in_doubt.insert(fixture.nodes[1]);
-    fixture.at(20, |oracle, now| assert!(!oracle.is_disk_needed(now, stale)));
+    fixture.oracle.evidence.in_doubt.insert(fixture.nodes[1]);
+    fixture.at(20, |oracle, now| {
+        assert!(!oracle.evidence.is_disk_needed(now, stale))
+    });
 }
 
 #[test]
@@ -597,7 +634,7 @@ fn a_dropped_copy_is_excused_only_if_a_home_has_since_lost_its_own() {
     };
 
     fixture.at(9, |oracle, snapshot| {
-        let losses = &mut oracle.known.losses;
+        let losses = &mut oracle.evidence.losses;
         losses.on_state_destroyed(SECOND, home, &key, &state);
         losses.on_copy_dropped(3 * SECOND, fallback, &key);
         assert!(!claim.holds(snapshot, losses), "the loss came before the write");
@@ -622,7 +659,7 @@ fn only_an_operation_that_is_slow_itself_stalls_a_disk_and_only_until_it_ends() 
     let scenario = Fixture::new().scenario;
     let is_stalled = |takes_ns, second: u64| {
         let node = NodeIndex::from_number(1);
-        let mut facts = Facts::new(&scenario);
+        let mut facts = Excuses::new(&scenario);
         facts.on_disk_work(0, node, None, 2 * SECOND, takes_ns);
         facts
             .internals(0)
@@ -651,14 +688,14 @@ fn only_a_change_of_its_n_ends_the_check_of_a_pending_get() {
             by: homes.clone(),
         };
         fixture.at(20, |oracle, now| {
-            let overlap = &mut oracle.overlap;
+            let overlap = &mut oracle.checks.overlap;
             overlap.on_put(now, homes[0], RequestId(1));
             overlap.on_put_acknowledged(now, homes[0], RequestId(1), &key(), write, &homes);
             overlap.on_get(now, homes[0], call, &key());
 
             let later = ClusterSnapshot { n, ..*now };
             overlap.on_put_acknowledged(&later, homes[0], RequestId(1), &key(), write, &homes);
-            let reaped = &oracle.known.reaped_tombstones;
+            let reaped = &oracle.evidence.reaped_tombstones;
             overlap.on_get_response(now, (homes[0], call), Some(&stale), reaped, &mut oracle.findings);
         });
         fixture.oracle.findings.violations(Invariant::Overlap).count

@@ -7,56 +7,20 @@
 //!
 //! What a node does only decides when to ask. The answer depends on the injected faults.
 
-use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Version;
 use cartwheel_core::{Key, Status};
 
 use super::Oracle;
-use super::findings::found;
-use crate::scenario::invariant::Invariant;
+use crate::oracles::evidence::Evidence;
 use crate::util::index::NodeIndex;
 use crate::workload::changes::has_seen;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
-    /// Checks that a node does not start to serve from a snapshot with a reaped value, unless it cannot know.
-    pub(super) fn check_restored_disk(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        if !self.stale_disks.unused.contains(&node)
-            || !snapshot.status(node).is_some_and(|status| status.serves())
-        {
-            return;
-        }
-        self.stale_disks.unused.remove(&node);
-
-        let is_intact = |other: Status<'_>| other.serves() && !self.may_lack_data(other.node());
-        let can_know = snapshot.statuses().any(is_intact) && !self.may_be_misled(snapshot, node);
-        if !can_know || !replicates_fences(snapshot, node) || self.known.losses.is_damaged(node) {
-            return;
-        }
-
-        let truth = snapshot.truth;
-        for (key, state) in snapshot.disk(node).states() {
-            let is_reaped = |write: &WriteId| {
-                self.known.reaped_tombstones.is_reaped(truth, key, *write)
-                    && !truth.is_delete(*write)
-                    && !self.siblings.may_return(*write)
-            };
-            if state.is_found()
-                && let Some(write) = truth.of_siblings(state).find(is_reaped)
-            {
-                let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-                self.findings.add(Invariant::NoResurrect, facts, || {
-                    format!(
-                        "{node} serves from a snapshot with {write} of {key}, which was deleted and reaped"
-                    )
-                });
-            }
-        }
-    }
-
     pub(super) fn on_forced_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        self.stale_disks.forced.insert(node);
+        self.evidence.stale_disks.forced.insert(node);
         // It may never learn that its disk is stale.
         self.on_old_data_kept(snapshot, node);
     }
@@ -64,11 +28,11 @@ impl Oracle {
     /// Called when `node` continues with a stale disk. What was reaped in the meantime may reappear from it,
     /// but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        if !self.may_revive_keys(node) || !self.is_disk_needed(snapshot, node) {
+        if !self.evidence.may_revive_keys(node) || !self.evidence.is_disk_needed(snapshot, node) {
             return;
         }
         for key in snapshot.disk(node).keys() {
-            if !self.has_replacement(snapshot, node, key) {
+            if !self.evidence.has_replacement(snapshot, node, key) {
                 self.excuse_record(snapshot, node, key);
             }
         }
@@ -78,8 +42,8 @@ impl Oracle {
     /// backups are from different moments, and no node can know what was reaped in between.
     pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let node = node.id();
-        self.in_doubt.insert(node);
-        if self.stale_disks.contains(node) {
+        self.evidence.in_doubt.insert(node);
+        if self.evidence.stale_disks.contains(node) {
             for key in snapshot.disk(node).keys() {
                 self.excuse_record(snapshot, node, key);
             }
@@ -88,30 +52,50 @@ impl Oracle {
 
     /// Called when `node` sends its record of `key`. That is a rescue if it has stopped serving on a stale disk.
     pub(super) fn on_record_sent(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
-        if !self.stale_disks.contains(node) || snapshot.status(node).is_none_or(|status| status.serves()) {
+        if !self.evidence.stale_disks.contains(node)
+            || snapshot.status(node).is_none_or(|status| status.serves())
+        {
             return;
         }
 
         // Without a proof that they have everything else, the members need the disk kept, not rescued.
-        let lacks_homes = replicates_fences(snapshot, node) && self.is_disk_needed(snapshot, node);
+        let lacks_homes = replicates_fences(snapshot, node) && self.evidence.is_disk_needed(snapshot, node);
         let may_be_last_copy = (lacks_homes || has_one_home(snapshot, key))
-            && self.may_revive_keys(node)
-            && !self.has_replacement(snapshot, node, key);
+            && self.evidence.may_revive_keys(node)
+            && !self.evidence.has_replacement(snapshot, node, key);
         // A new version can include old content, or have old siblings that must go with it.
-        let is_rewritten = self.stale_disks.has_rewritten(node, key) && self.may_be_misled(snapshot, node);
+        let is_rewritten =
+            self.evidence.stale_disks.has_rewritten(node, key) && self.evidence.may_be_misled(snapshot, node);
         if may_be_last_copy || is_rewritten {
             self.excuse_record(snapshot, node, key);
         }
     }
 
+    /// Allows the deleted writes of `key` on a stale disk to reappear, if their tombstones were reaped.
+    fn excuse_record(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
+        // In a single-value bucket, a tombstone also covers writes that its client had not seen.
+        let keeps_one = self.findings.one_value.contains(key);
+        let reaped = &self.evidence.reaped_tombstones;
+        let writes = snapshot.truth.of_siblings(snapshot.disk(node).read(key));
+        self.evidence.pruning.revived.extend(writes.filter(|write| {
+            reaped.is_optional(snapshot.truth, key, *write)
+                || (keeps_one && reaped.has_reaped_after(key, *write))
+        }));
+        self.publish(snapshot, |oracle, scene| {
+            oracle.stale_record_kept(scene, node, key)
+        });
+    }
+}
+
+impl Evidence {
     fn may_revive_keys(&self, node: NodeId) -> bool {
-        let has_leave = self.stale_disks.forced.contains(&node) || self.known.losses.is_damaged(node);
+        let has_leave = self.stale_disks.forced.contains(&node) || self.losses.is_damaged(node);
         has_leave && self.stale_disks.contains(node)
     }
 
     /// Returns whether `node` may have served from a disk that is too old: a start was forced, its clock has jumped
     /// or is coarse, or the members have changed since the disk was copied.
-    fn may_be_misled(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
+    pub(super) fn may_be_misled(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
         let listed = snapshot.disk(node).cluster.as_ref();
         let has_other_members =
             |status: Status<'_>| listed.is_some_and(|listed| !listed.active().eq(status.cluster().active()));
@@ -129,7 +113,7 @@ impl Oracle {
     /// partitions.
     pub(super) fn is_disk_needed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
         self.settled_ring.n() == 1
-            || self.known.losses.may_have_last_copy(node)
+            || self.losses.may_have_last_copy(node)
             || self.in_doubt.is_other_recovering(snapshot, node)
     }
 
@@ -142,44 +126,32 @@ impl Oracle {
             snapshot.process(*home).exists && !self.may_lack_data(*home) && saved.is_active(*home)
         };
         // Damage erases the ID by which a node tells its writes on a snapshot from others under the same fence.
-        let is_damaged_snapshot = self.known.losses.is_damaged(node) && self.stale_disks.is_restored(node);
+        let is_damaged_snapshot = self.losses.is_damaged(node) && self.stale_disks.is_restored(node);
         replicates_fences(snapshot, node) && !is_damaged_snapshot && snapshot.homes(key).iter().any(is_intact)
     }
 
-    /// Allows the deleted writes of `key` on `node`'s stale disk to reappear, if their tombstones were reaped.
-    fn excuse_record(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
-        self.ledger
-            .on_old_data_kept(snapshot, node, |other| other == key, &mut self.findings);
-
-        let kept = snapshot.disk(node).read(key).versions();
-        for version in kept {
-            let knows_it = |(other, held)| !self.stale_disks.contains(other) && has_seen(held, version.dot);
-            if snapshot.copies(key).any(knows_it) {
-                continue;
-            }
-
-            self.data_types.on_old_version_kept(version);
-            if let Some(log) = self.change_logs.get_mut(key) {
-                let is_held = |dot| snapshot.copies(key).any(|(_, held)| has_seen(held, dot));
-                log.on_old_version_kept(version, is_held);
-            }
-        }
-
-        // In a single-value bucket, a tombstone also covers writes that its client had not seen.
-        let keeps_one = self.findings.one_value.contains(key);
-        let reaped = &self.known.reaped_tombstones;
-        let writes = kept
+    /// Returns the versions of `key` on the stale disk of `node` that no current disk knows of.
+    pub(super) fn unknown_versions<'a>(
+        &'a self,
+        snapshot: &'a ClusterSnapshot<'a>,
+        node: NodeId,
+        key: &'a Key,
+    ) -> impl Iterator<Item = &'a Version> {
+        snapshot
+            .disk(node)
+            .read(key)
+            .versions()
             .iter()
-            .filter_map(|version| snapshot.truth.of_version(version));
-        self.siblings.revived.extend(writes.filter(|write| {
-            reaped.is_optional(snapshot.truth, key, *write)
-                || (keeps_one && reaped.has_reaped_after(key, *write))
-        }));
+            .filter(move |version| {
+                let knows_it =
+                    |(other, held)| !self.stale_disks.contains(other) && has_seen(held, version.dot);
+                !snapshot.copies(key).any(knows_it)
+            })
     }
 }
 
 /// Returns whether the cluster is configured to give all homes every earlier write before it reaps.
-fn replicates_fences(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
+pub(super) fn replicates_fences(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
     let config = &snapshot.process(node).config;
     config.tombstone_retention.is_some() && config.repair.anti_entropy
 }

@@ -1,21 +1,26 @@
 //! Test helpers for building small histories of writes.
 
 use cartwheel_check::WriteId;
-use cartwheel_core::Key;
+use cartwheel_core::{Change, Key, Update};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version};
+use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version};
 
+use crate::oracles::Findings;
+use crate::oracles::evidence::Evidence;
+use crate::oracles::facts::{Applied, Scene, Subscriber};
 use crate::run::{Observers, Simulator};
-use crate::scenario::file::ScenarioFile;
 use crate::scenario::{NetworkSpec, Sites};
+use crate::scenario::file::ScenarioFile;
+use crate::scenario::invariant::Invariant;
 use crate::streams::Streams;
 use crate::util::index::{ClientIndex, KeyIndex};
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::{ClusterSnapshot, Rings};
 use crate::world::event_queue::EventQueue;
 use crate::world::network::Network;
+
 
 pub fn key() -> Key {
     Key::new(b"b", b"k")
@@ -119,4 +124,50 @@ impl TestHistory {
             links: None,
         }
     }
+}
+
+/// Returns the sentences for `invariant` after `fact` was published with `evidence`.
+pub fn found_after(
+    invariant: Invariant,
+    snapshot: &ClusterSnapshot<'_>,
+    evidence: &Evidence,
+    fact: impl FnOnce(Scene<'_>),
+) -> Vec<String> {
+    let mut findings = Findings::default();
+    fact(Scene {
+        snapshot,
+        evidence,
+        findings: &mut findings,
+    });
+    findings.examples(invariant).to_vec()
+}
+
+/// Tells `oracle` that `node` held `before`, has merged `incoming`, and holds `after`.
+pub fn merge(
+    oracle: &mut dyn Subscriber,
+    scene: Scene<'_>,
+    node: NodeId,
+    [before, incoming, after]: [&Siblings; 3],
+) {
+    let update = Update::Merge {
+        siblings: incoming.clone(),
+        hint_home: None,
+        policy: Policy::KeepSiblings,
+        writer: None,
+    };
+    let (_, change) = update.apply(None).unwrap();
+    let change = Change {
+        siblings: after.clone(),
+        ..change
+    };
+    oracle.stored(
+        scene,
+        node,
+        &Applied {
+            key: &key(),
+            update: &update,
+            before,
+            change: &change,
+        },
+    );
 }

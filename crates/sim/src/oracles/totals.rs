@@ -37,14 +37,14 @@ impl Oracle {
     ) {
         self.totals.lost += lost.len() as u64;
         for lost in lost {
-            self.destroyed.on_lost(lost);
+            self.evidence.destroyed.on_lost(lost);
         }
 
         for lost in lost
             .iter()
             .take(Violations::EXAMPLES_MAX - self.totals.first_lost.len())
         {
-            let is_destroyed = self.destroyed.writes().contains(&lost.write);
+            let is_destroyed = self.evidence.destroyed.writes().contains(&lost.write);
             let exemption = if is_destroyed {
                 Some(Exemption::LastCopyDestroyed)
             } else {
@@ -52,7 +52,7 @@ impl Oracle {
                     key_of(lost.write).is_some_and(|key| self.findings.one_value.contains(key));
                 has_one_value.then_some(Exemption::OneValueBucket)
             };
-            let cause = self.version_drops.explain(lost.write);
+            let cause = self.evidence.version_drops.explain(lost.write);
             let cause =
                 cause.or_else(|| is_destroyed.then(|| "is gone: faults destroyed all its copies".into()));
 
@@ -79,9 +79,5 @@ impl Oracle {
                     .add(invariant, violation.clone(), || violation.sentence.clone());
             }
         }
-    }
-
-    pub fn has_applied(&self, write: WriteId) -> bool {
-        self.applied.contains(write)
     }
 }

@@ -1,261 +1,186 @@
-//! Dispatches disk updates to the oracles.
+//! Derives the facts about the updates of disks.
 
 mod coordinated;
-mod removals;
 
-use cartwheel_check::{ViolationKind, WriteId};
-use cartwheel_core::replica::Write;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::replica::{LastHintAction, Write};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Siblings, Version};
-use cartwheel_core::{Change, Key, Update};
+use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Update};
 
-use super::Oracle;
-use super::codecs::Origin;
-use super::evidence::facts::KeyFact;
-use super::findings::found;
-use super::repair::handoff::Removal;
-use super::versions::siblings::{has_stray_copy, pruned_dots};
 use super::versions::version_with;
-use crate::oracles::versions::reaped_tombstones::Merge;
-use crate::scenario::invariant::Invariant;
+use crate::oracles::Oracle;
+use crate::oracles::evidence::Evidence;
+use crate::oracles::evidence::excuses::KeyFact;
+use crate::oracles::facts::{Applied, RemovalCause};
+use crate::oracles::repair::handoff::Removal;
 use crate::util::index::NodeIndex;
-use crate::util::words::seconds;
-use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
     /// Called after a disk has applied an update.
-    pub fn on_update(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeIndex,
-        key: &Key,
-        update: &Update,
-        before: &Siblings,
-        change: &Change,
-    ) {
+    pub fn on_update(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, applied: &Applied<'_>) {
+        self.publish(snapshot, |oracle, scene| {
+            oracle.updated(scene, node.id(), applied)
+        });
+        if self.evidence.is_of_workload(applied.key) {
+            self.on_workload_update(snapshot, node, applied);
+        } else if self.evidence.is_of_ledger(applied.key) {
+            self.on_ledger_update(snapshot, node.id(), applied);
+        }
+    }
+
+    fn on_workload_update(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, applied: &Applied<'_>) {
         let ClusterSnapshot { at_ns, truth, .. } = *snapshot;
-        if update.write().is_some() {
-            self.once_per_request.on_put_applied(node.id());
-        }
-        let origin = Origin {
-            node: node.id(),
-            at_ns,
-        };
-        let record = || snapshot.disk(node.id()).record(key);
-        self.codecs.on_record(origin, record, &mut self.findings);
-        self.growth
-            .on_update((at_ns, node), key, update, (before, change), &mut self.findings);
-
-        // The remaining oracles need the workload's ground truth, which does not cover all keys.
-        if self.ledger.owns(key) {
-            self.on_ledger_update(snapshot, node, key, update, before, change);
-        }
-        if !self.is_of_workload(key) {
-            self.listing
-                .on_key_changed(key, || snapshot.disk(node.id()).read(key));
-            return;
-        }
-
+        let Applied {
+            key,
+            update,
+            before,
+            change,
+        } = *applied;
         let after = &change.siblings;
+        let evidence = &mut self.evidence;
         for state in [before, after] {
-            self.quorums.on_held(node.id(), key, state);
+            evidence.requests.on_held(node.id(), key, state);
         }
+
         match update {
-            Update::Stamp { .. } => {
-                self.contexts.on_stamped(truth, key, before);
-                return;
-            }
-            Update::Coordinate { write, .. } => {
-                self.on_coordinated(snapshot, node, key, write, before, change);
-            }
+            Update::Stamp { .. } => return evidence.issued.on_stamped(truth, key, before),
+            Update::Coordinate { write, .. } => self.on_coordinated(snapshot, node, write, applied),
             Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => {
-                self.version_drops
+                evidence
+                    .version_drops
                     .record(truth, at_ns, node, before, siblings.versions(), after);
-                self.check_for_reaped(snapshot, node, key, siblings, after);
-                if matches!(update, Update::Rebuild { .. }) {
-                    self.check_rebuilt_record(snapshot, node.id(), key, after);
-                }
+                evidence.reaped_tombstones.on_merge(snapshot, key);
             }
             Update::DeleteHint {
                 home,
                 delivered,
                 settled,
             } => {
-                let removal = self.removal(snapshot, node, key, before);
-                self.on_hint_delivered(snapshot, removal, *home, *delivered, *settled);
+                let removal = evidence.removal(snapshot, node.id(), key, before);
+                let is_record_gone =
+                    *settled == LastHintAction::DropRecord && snapshot.disk(node.id()).read(key).is_empty();
+                // The hint stays if the record has changed since it was sent.
+                if before.digest() == *delivered {
+                    self.on_hint_delivered(snapshot, removal, *home, is_record_gone);
+                }
+                if is_record_gone {
+                    self.on_handed_over(snapshot, node.id(), key);
+                }
             }
-            Update::Drop { .. } => self.on_drop(snapshot, self.removal(snapshot, node, key, before)),
+            Update::Drop { .. } => {
+                let removal = evidence.removal(snapshot, node.id(), key, before);
+                self.on_drop(snapshot, removal);
+            }
             Update::AddHint { .. } | Update::Redirect { .. } | Update::Confirm | Update::CheckAge(_) => {}
-            Update::Expire { .. } => self.version_drops.record(truth, at_ns, node, before, &[], after),
+            Update::Expire { .. } => evidence
+                .version_drops
+                .record(truth, at_ns, node, before, &[], after),
         }
 
-        self.check_stored(snapshot, node, key, update, before, change);
-    }
-
-    /// Runs the checks that apply to every new state of a record, whatever changed it.
-    fn check_stored(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeIndex,
-        key: &Key,
-        update: &Update,
-        before: &Siblings,
-        change: &Change,
-    ) {
-        let truth = snapshot.truth;
-        let after = &change.siblings;
-        self.note_stored(snapshot.at_ns, node, key, before, change);
-        self.hints_suffice.on_stored(snapshot, node.id(), key);
-        self.follow_hints(snapshot, node, key, update, after);
-
-        if self.findings.one_value.contains(key) {
-            let writes = incoming_writes(truth, update)
-                .into_iter()
-                .chain(truth.of_siblings(before));
-            let is_applied_twice = |version: &Version| {
-                let request = truth.own_request(version.request, &version.value);
-                self.once_per_request.is_applied_twice(request)
-            };
-            self.undo.on_update(
-                snapshot,
-                (node, key),
-                writes,
-                after,
-                is_applied_twice,
-                &mut self.findings,
-            );
-        }
-        self.check_attempts(snapshot, node, key, after);
-        self.listing
-            .on_key_changed(key, || snapshot.disk(node.id()).read(key));
-        self.expiry
-            .on_update(snapshot, node.id(), key, before, after, &mut self.findings);
-
-        let is_applied_twice = |version: &Version| {
-            let request = truth.own_request(version.request, &version.value);
-            self.once_per_request.is_excused(request)
-        };
-        self.siblings.on_update(
-            snapshot,
-            node,
-            key,
-            (before, after),
-            is_applied_twice,
-            &mut self.findings,
-        );
-    }
-
-    /// Checks that a merge brings back no deleted version. Stale disks hold and share such versions until
-    /// their nodes find out, but those must not spread any further.
-    fn check_for_reaped(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeIndex,
-        key: &Key,
-        incoming: &Siblings,
-        after: &Siblings,
-    ) {
-        let node = node.id();
-        let may_return = self.applied.may_return(&self.once_per_request, &self.siblings);
-        let is_excused = |write| may_return(write) || self.stale_disks.may_share(node, write);
-
-        let merge = Merge {
-            incoming,
-            after,
-            stale_fence: self.stale_disks.fence_of(snapshot, node),
-        };
-        let reaped = &mut self.known.reaped_tombstones;
-        reaped.on_merge(snapshot, node, key, &merge, is_excused, &mut self.findings);
-    }
-
-    fn check_attempts(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeIndex,
-        key: &Key,
-        state: &Siblings,
-    ) {
-        if let Some((earlier, later)) =
-            self.once_per_request
-                .find_earlier_attempt(key, state, &mut self.findings)
-        {
-            let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns).key(key);
-            self.findings.add(Invariant::OncePerRequest, facts, || {
-                let at = seconds(snapshot.at_ns);
-                format!("{node} holds {earlier} of {key} at {at}, although it has seen its retry {later}")
-            });
-        }
-    }
-
-    fn note_stored(&mut self, at_ns: u64, node: NodeIndex, key: &Key, before: &Siblings, change: &Change) {
         if before.is_empty() {
-            self.facts.note(at_ns, key, KeyFact::NewCopy(node));
+            self.evidence.excuses.note(at_ns, key, KeyFact::NewCopy(node));
         }
-        if let Some(log) = self.change_logs.get_mut(key) {
-            log.note_expired(&change.siblings);
-        }
-        self.retention.on_stored(at_ns, key, &change.siblings);
+        self.publish(snapshot, |oracle, scene| oracle.stored(scene, node.id(), applied));
     }
 
-    fn on_ledger_update(
+    fn on_hint_delivered(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        node: NodeIndex,
-        key: &Key,
-        update: &Update,
-        before: &Siblings,
-        change: &Change,
+        removal: Removal<'_>,
+        home: NodeId,
+        is_record_gone: bool,
     ) {
-        if let Some(write) = update.write() {
-            let mut pruned = pruned_dots(snapshot, node, key, &write.context.0, before, change);
-            pruned.retain(|dot| has_stray_copy(snapshot, node, key, dot.actor));
-            self.ledger.on_pruned(key, &pruned);
+        let cause = RemovalCause::HintDelivered { home, is_record_gone };
+        self.publish(snapshot, |oracle, scene| oracle.removing(scene, removal, cause));
+        if is_record_gone {
+            self.evidence.blame_faults(removal, &[vec![home]]);
         }
+    }
 
+    /// A home that drops a tombstone reaps it. Any other drop is a handoff.
+    fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
+        let Removal { node, key, state, .. } = removal;
+        let receivers = self.evidence.handoffs.get(&(node, key.clone())).cloned();
+
+        if receivers.is_none() && !state.is_found() {
+            self.publish(snapshot, |oracle, scene| {
+                oracle.removing(scene, removal, RemovalCause::Reaping)
+            });
+            let evidence = &mut self.evidence;
+            evidence.repeats.remembered.forget(key);
+            evidence
+                .reaped_tombstones
+                .on_reaped(snapshot, key, state, snapshot.fence(node));
+            evidence.losses.on_copy_dropped(snapshot.at_ns, node, key);
+        } else {
+            let receivers = &receivers.unwrap_or_else(|| snapshot.homes_by_ring(key));
+            self.publish(snapshot, |oracle, scene| {
+                oracle.removing(scene, removal, RemovalCause::Handoff { receivers })
+            });
+            self.evidence.blame_faults(removal, receivers);
+            self.on_handed_over(snapshot, node, key);
+        }
+    }
+
+    fn on_handed_over(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
+        self.evidence.losses.on_copy_dropped(snapshot.at_ns, node, key);
+        self.publish(snapshot, |oracle, scene| oracle.handed_over(scene, node, key));
+    }
+
+    fn on_ledger_update(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, applied: &Applied<'_>) {
+        let Applied {
+            key,
+            update,
+            before,
+            change,
+        } = *applied;
         if let Some((write, dot)) = update.write().zip(change.dot)
             && before.counter(dot.actor) < dot.counter
             && let Some(version) = version_with(&change.siblings, dot)
         {
-            self.log_version(snapshot.at_ns, key, write, before, version);
+            self.publish(snapshot, |oracle, scene| {
+                oracle.version_created(scene, key, write, before, version)
+            });
         }
 
-        // If the update removed a record that its receivers have since lost, a fault is to blame for that.
         let receivers = match update {
             Update::DeleteHint { home, .. } => vec![vec![*home]],
             Update::Drop { .. } if before.is_found() => snapshot.homes_by_ring(key),
-            _ => Vec::new(),
+            _ => return,
         };
-        let removal = Removal {
-            node: node.id(),
-            key,
-            state: before,
-            requested_ns: snapshot.at_ns,
-        };
-        if self.have_lost_record(removal, &receivers) && snapshot.disk(node.id()).read(key).is_empty() {
-            self.destroyed.on_copy_lost(key);
+        if snapshot.disk(node).read(key).is_empty() {
+            let removal = self.evidence.removal(snapshot, node, key, before);
+            self.evidence.blame_faults(removal, &receivers);
         }
-
-        self.ledger.on_update(
-            snapshot,
-            key,
-            update,
-            (before, &change.siblings),
-            &mut self.findings,
-        );
     }
 }
 
-fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
-    match update {
-        Update::Coordinate { write, .. } => truth
-            .of_request(truth.own_request_of(write.request, &write.value))
-            .into_iter()
-            .collect(),
-        Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => {
-            truth.of_siblings(siblings).collect()
+impl Evidence {
+    pub(super) fn removal<'a>(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        key: &'a Key,
+        state: &'a Siblings,
+    ) -> Removal<'a> {
+        let requested_ns = self
+            .excuses
+            .stall_began_ns(snapshot.at_ns, NodeIndex::from_id(node));
+        Removal {
+            node,
+            key,
+            state,
+            requested_ns,
         }
-        _ => Vec::new(),
+    }
+
+    /// Counts the removed record as lost to faults, if they have hit the `receivers` that had acknowledged it.
+    fn blame_faults(&mut self, removal: Removal<'_>, receivers: &[Vec<NodeId>]) {
+        if self.have_lost_record(removal, receivers) {
+            self.destroyed.on_copy_lost(removal.key);
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Oracles for the versions of a key: dots, siblings, contexts, deletes, expiry and data types.
 
-pub(crate) mod applied_writes;
 pub(crate) mod change_log;
+pub(crate) mod change_logs;
 mod client_view;
 pub(crate) mod contexts;
 pub(crate) mod data_types;
@@ -11,8 +11,7 @@ pub(crate) mod growth;
 pub(crate) mod ledger;
 pub(crate) mod no_undo;
 pub(crate) mod once_per_request;
-pub(crate) mod reaped_tombstones;
-mod receipts;
+pub(crate) mod resurrections;
 pub(crate) mod siblings;
 
 use cartwheel_core::version::{Dot, Policy, Siblings, Version};

@@ -20,7 +20,7 @@ use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
 
-use super::verdict::Evidence;
+use super::verdict::Records;
 use crate::oracles::Oracle;
 use crate::report::Violations;
 use crate::run::ending::final_reads::FinalReads;
@@ -64,7 +64,7 @@ struct Checkpoint {
 }
 
 impl Checkpoint {
-    fn new(run: &Evidence<'_>) -> Self {
+    fn new(run: &Records<'_>) -> Self {
         let truth = run.clients.truth();
         let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
         for disk in run.nodes.iter().flat_map(|process| process.disks()) {
@@ -98,12 +98,12 @@ impl Checkpoint {
         for (key, state) in run.clients.earlier_reads().filter(|(_, state)| !state.is_empty()) {
             states.entry(run.clients.key(key)).or_default().push(state);
         }
-        checkpoint.settled_changes = run.oracle.data_types.settled(truth, &states);
+        checkpoint.settled_changes = run.oracle.checks.data_types.settled(truth, &states);
         checkpoint
     }
 
     /// Keeps the writes of `key` that its stored `states` hold, or whose fate depends on them.
-    fn keep_stored(&mut self, run: &Evidence<'_>, key: &Key, states: &[&Siblings]) {
+    fn keep_stored(&mut self, run: &Records<'_>, key: &Key, states: &[&Siblings]) {
         let truth = run.clients.truth();
         let held: BTreeSet<WriteId> = states.iter().flat_map(|state| truth.of_siblings(state)).collect();
         for &write in &held {
@@ -124,7 +124,7 @@ impl Checkpoint {
 
     /// Returns whether the nodes have finished all requests that had started by the checkpoint. A write still
     /// in flight to a disk stays undecided.
-    fn try_close(&mut self, run: &Evidence<'_>, timeout_ns: u64, every_ns: u64) -> bool {
+    fn try_close(&mut self, run: &Records<'_>, timeout_ns: u64, every_ns: u64) -> bool {
         let now_ns = run.queue.now();
         // A node that is paused before a request times out resumes that request afterwards.
         if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
@@ -168,7 +168,7 @@ impl Checkpoint {
 
     /// Keeps the writes of single-value buckets whose fate depends on puts without a read. Any version on a
     /// disk may be the one that survives, so this assumes that the oldest does.
-    fn keep_not_yet_overwritten(&mut self, run: &Evidence<'_>) {
+    fn keep_not_yet_overwritten(&mut self, run: &Records<'_>) {
         let one_value = &run.oracle.findings.one_value;
         if one_value.is_empty() {
             return;
@@ -261,7 +261,7 @@ impl Checkpoints {
     ///
     /// Runs with listed visits have checkpoints too, so that an explicit scenario is checked exactly like the
     /// run it reproduces.
-    pub fn forget_old_writes(&mut self, run: &mut Evidence<'_>) {
+    pub fn forget_old_writes(&mut self, run: &mut Records<'_>) {
         let every_ns = run.scenario.judge_every.ns();
         if every_ns == 0 || !run.queue.is_fault_phase() {
             return;
@@ -293,7 +293,7 @@ impl Checkpoints {
         }
     }
 
-    fn check_and_forget(&mut self, run: &mut Evidence<'_>, checkpoint: Checkpoint) {
+    fn check_and_forget(&mut self, run: &mut Records<'_>, checkpoint: Checkpoint) {
         let Checkpoint {
             at_ns,
             requests_begun,
@@ -305,10 +305,10 @@ impl Checkpoints {
         let undone = run.clients.undo(&run.faults.undone_periods());
         let truth = run.clients.truth();
         floors.retain(|key, floor| *floor > truth.first_place(*key));
-        run.oracle.data_types.note_recounts(truth);
+        run.oracle.checks.data_types.note_recounts(truth);
         let obsolete = Obsolete {
             floors,
-            ..run.oracle.data_types.obsolete(truth, &settled_changes)
+            ..run.oracle.checks.data_types.obsolete(truth, &settled_changes)
         };
 
         let states = states_of_affected_keys(run, &obsolete);
@@ -332,16 +332,17 @@ impl Checkpoints {
         run.oracle
             .count_writes(with_old_writes.stored.writes.without(without_them.stored.writes));
 
+        let snapshot = run.nodes.snapshot(run.queue, run.clients.truth(), run.network);
         run.oracle
-            .forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
-        let old_gets = run.oracle.facts.service.take_gets_before(at_ns);
+            .forget(&snapshot, run.clients.keys(), &obsolete, &is_old);
+        let old_gets = run.oracle.evidence.excuses.service.take_gets_before(at_ns);
         self.judgement.add(&run.judge_service(&old_gets));
         forget_old_outages(run, at_ns);
         run.meter.count(Counter::Checkpoints);
     }
 }
 
-fn states_of_affected_keys(run: &Evidence<'_>, obsolete: &Obsolete) -> BTreeMap<KeyIndex, Siblings> {
+fn states_of_affected_keys(run: &Records<'_>, obsolete: &Obsolete) -> BTreeMap<KeyIndex, Siblings> {
     let changed = run
         .clients
         .truth()
@@ -356,7 +357,7 @@ fn states_of_affected_keys(run: &Evidence<'_>, obsolete: &Obsolete) -> BTreeMap<
 }
 
 /// Returns when the scheduled deliveries and storage requests, and the current pauses and stalls, are over.
-fn quiet_time_ns(run: &Evidence<'_>) -> u64 {
+fn quiet_time_ns(run: &Records<'_>) -> u64 {
     let mut quiet_ns = run.queue.now();
     for (due_ns, event) in run.queue.iter() {
         if let Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. } = event {
@@ -372,9 +373,9 @@ fn quiet_time_ns(run: &Evidence<'_>) -> u64 {
 }
 
 /// Forgets the outages and facts that are too old to explain any failure that has yet to be checked.
-fn forget_old_outages(run: &mut Evidence<'_>, checkpoint_ns: u64) {
+fn forget_old_outages(run: &mut Records<'_>, checkpoint_ns: u64) {
     let delays = run.delays();
-    let failed_gets = &run.oracle.facts.service.log.failed_gets;
+    let failed_gets = &run.oracle.evidence.excuses.service.log.failed_gets;
     let oldest_ns = failed_gets
         .iter()
         .map(|get| get.attempt.began_ns)
@@ -383,8 +384,8 @@ fn forget_old_outages(run: &mut Evidence<'_>, checkpoint_ns: u64) {
     let needed_ns = oldest_ns.saturating_sub(delays.detection_ns + delays.recovery_ns);
 
     run.network.outages.forget_before(needed_ns);
-    run.oracle.node_outages.forget_before(needed_ns);
-    run.oracle.facts.forget_before(needed_ns);
+    run.oracle.evidence.node_outages.forget_before(needed_ns);
+    run.oracle.evidence.excuses.forget_before(needed_ns);
 }
 
 /// Returns whether `request` is one of the first `requests_begun[client]` requests of its client. A request

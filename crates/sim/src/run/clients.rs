@@ -330,7 +330,7 @@ impl Simulator<'_> {
             .meter
             .measure_request(&mut self.clients, &self.oracle, &request);
         let missed = staleness.and_then(|staleness| staleness.oldest);
-        self.oracle.request_samples.add(
+        self.oracle.evidence.request_samples.add(
             &self.scenario.expect,
             &self.clients,
             (self.queue.now(), &request),

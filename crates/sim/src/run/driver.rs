@@ -47,7 +47,7 @@ impl Simulator<'_> {
         let process = &mut self.nodes[node];
         let boot = process.disk.next_boot(seed);
         if process.starts > 0 && boot.cluster.is_none() {
-            self.oracle.in_doubt.insert(node.id());
+            self.oracle.evidence.in_doubt.insert(node.id());
         }
         process.reset_for_start(self.queue.now());
 
@@ -214,9 +214,7 @@ impl Simulator<'_> {
         if process.config.compares_clocks {
             self.follow_clock_jumps(node);
             self.inform(|oracle, snapshot| {
-                oracle
-                    .expiry
-                    .on_step(snapshot, node, outbox.outputs(), &mut oracle.findings);
+                oracle.on_step(snapshot, node, outbox.outputs());
             });
         }
         self.execute_outputs(node, &mut outbox);
@@ -315,7 +313,6 @@ impl Simulator<'_> {
             _ => {
                 self.observe_membership(node, event);
                 if let CoreEvent::Reaped { key } = event {
-                    self.oracle.ledger.on_reaped(key);
                     self.meter.features.note_key(key.clone(), Feature::Reaping.bit());
                 }
                 self.meter.count_event(self.queue.now(), event);
@@ -412,7 +409,7 @@ impl Simulator<'_> {
                 self.nodes.update_ring(self.queue.now(), node);
                 self.record(|recorder, snapshot| recorder.record_ring(snapshot, node));
                 self.inform(|oracle, snapshot| oracle.on_ring_changed(snapshot, node));
-                if self.oracle.cancelled_ring.is_some() {
+                if self.oracle.evidence.cancelled_ring.is_some() {
                     self.note_state(node, State::ChangeCancelled, None);
                 }
             }

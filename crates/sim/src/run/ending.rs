@@ -200,7 +200,7 @@ impl Simulator<'_> {
     /// Starts the rest phase. All homes must agree.
     fn begin_rest(&mut self) {
         self.rest.began_ns = Some(self.queue.now());
-        self.oracle.rest.on_converged(self.queue.now());
+        self.oracle.checks.rest.on_converged(self.queue.now());
         self.continue_rest();
     }
 
@@ -240,8 +240,11 @@ impl Simulator<'_> {
 
         // Each key is read about twice during the phase, if the cluster is fast enough.
         self.read_keys((rest_ns / 2 / CHECK_INTERVAL.as_nanos() as u64).max(1));
-        if is_overdue || self.queue.now() >= self.oracle.rest.last_work_ns + rest_ns {
-            self.oracle.on_rest_over(self.queue.now(), rest_ns);
+        if is_overdue || self.queue.now() >= self.oracle.checks.rest.last_work_ns + rest_ns {
+            self.oracle
+                .checks
+                .rest
+                .on_rest_over(self.queue.now(), rest_ns, &mut self.oracle.findings);
             self.rest.is_over = true;
         }
     }

@@ -306,7 +306,7 @@ impl Owner {
         let entries = entries::of(export);
         let intent = match outcome {
             Outcome::Imported if is_new => Intent::ForeignImport(entries),
-            Outcome::Imported | Outcome::Undeleted if oracle.has_rival_rings() => {
+            Outcome::Imported | Outcome::Undeleted if oracle.checks.overlap.is_contested() => {
                 Intent::DoubtfulImport(entries, outcome)
             }
             _ => Intent::Import(entries, outcome),
@@ -474,6 +474,7 @@ impl Simulator<'_> {
         }
         self.inform(|oracle, snapshot| {
             oracle
+                .checks
                 .ledger
                 .on_write(snapshot, &key, read, write.intent, &write.op);
         });
@@ -531,7 +532,7 @@ impl Simulator<'_> {
         result: &Result<Answer, AttemptFailure>,
     ) {
         if let Ok(answer) = result {
-            self.oracle.log_acknowledgement(&sent.key, answer);
+            self.oracle.checks.change_logs.on_acknowledged(&sent.key, answer);
         }
 
         let is_first = features & Feature::RepeatedName.bit() == 0;
@@ -541,7 +542,7 @@ impl Simulator<'_> {
             Err(failure) => failure.is_maybe_done(),
         };
         if is_outcome_unknown {
-            self.oracle.ledger.on_unknown_outcome(&sent.key);
+            self.oracle.checks.ledger.on_unknown_outcome(&sent.key);
         }
 
         if retries && let Some(node) = self.draw_ledger_node(index) {
@@ -550,7 +551,7 @@ impl Simulator<'_> {
             };
             self.send_ledger_request(index, node, step, Some(sent.request), sent.op);
         } else if result.is_ok() {
-            self.oracle.ledger.on_acknowledged(&sent.key);
+            self.oracle.checks.ledger.on_acknowledged(&sent.key);
             self.meter.features.note_key(sent.key, features);
 
             let owner = &mut self.ledger.owners[index];

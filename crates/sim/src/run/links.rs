@@ -103,7 +103,7 @@ impl Simulator<'_> {
     pub fn note_late_messages(&mut self) {
         for link in self.nodes.links.iter().flat_map(|links| links.iter()) {
             if let Some(sent_ns) = link.tracked().map(|tracked| tracked.sent_ns).min() {
-                let faults_ns = self.oracle.facts.queues.strained_until_ns();
+                let faults_ns = self.oracle.evidence.excuses.queues.strained_until_ns();
                 self.network
                     .note_time_on_link(link.ends, sent_ns..self.queue.now(), faults_ns);
             }
@@ -230,7 +230,7 @@ impl Simulator<'_> {
     }
 
     fn lose(&mut self, ends: Ends, tracked: &Tracked) {
-        let faults_ns = self.oracle.facts.queues.strained_until_ns();
+        let faults_ns = self.oracle.evidence.excuses.queues.strained_until_ns();
         self.network
             .note_loss_on_link(ends, tracked.sent_ns..self.queue.now(), faults_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, ends, None));
@@ -501,7 +501,7 @@ impl Simulator<'_> {
         );
         let message = decoded.unwrap_or(tracked.message);
 
-        let faults_ns = self.oracle.facts.queues.strained_until_ns();
+        let faults_ns = self.oracle.evidence.excuses.queues.strained_until_ns();
         self.network
             .note_time_on_link((from, to), tracked.sent_ns..now_ns, faults_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, (from, to), Some(now_ns)));

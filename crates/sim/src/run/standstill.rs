@@ -167,7 +167,8 @@ impl Simulator<'_> {
         for (process, node) in self.nodes.indexed() {
             if process.disk.log.is_full() {
                 self.oracle
-                    .facts
+                    .evidence
+                    .excuses
                     .on_disk_fault(node, self.scenario.duration.ns(), now_ns);
             }
         }

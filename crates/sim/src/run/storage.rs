@@ -5,8 +5,9 @@ use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, Storag
 use cartwheel_core::time::WallTime;
 use cartwheel_core::{Change, Input, Key, Update};
 
-use crate::oracles::evidence::facts::KeyFact;
+use crate::oracles::evidence::excuses::KeyFact;
 use crate::oracles::evidence::limits::is_too_large;
+use crate::oracles::facts::Applied;
 use crate::report::states::State;
 use crate::run::Simulator;
 use crate::run::faults::target::FaultTarget;
@@ -64,7 +65,7 @@ impl Simulator<'_> {
             begins_ns = begins_ns.max(self.nodes[node].disk_free_at);
         }
         let took = self.disk_speeds.took_ns(node.number(), begins_ns, took);
-        self.oracle.facts.on_disk_work(
+        self.oracle.evidence.excuses.on_disk_work(
             self.queue.now(),
             node,
             Some(&request.op),
@@ -106,7 +107,8 @@ impl Simulator<'_> {
 
         let StorageRequest { ticket, op } = request;
         self.oracle
-            .facts
+            .evidence
+            .excuses
             .queues
             .on_completed(self.queue.now(), node, ticket);
         if let StorageOp::MatchIndex(question) = op {
@@ -140,7 +142,8 @@ impl Simulator<'_> {
             && (fails || error == StorageError::Corrupt)
         {
             self.oracle
-                .facts
+                .evidence
+                .excuses
                 .on_disk_fault(node, self.queue.now(), self.queue.now());
         }
 
@@ -181,7 +184,8 @@ impl Simulator<'_> {
         let process = &mut self.nodes[node];
         if process.starts == start && process.take_update(ticket, 1).is_some() {
             self.oracle
-                .facts
+                .evidence
+                .excuses
                 .queues
                 .on_completed(self.queue.now(), node, ticket);
             let result = Err(StorageError::Failed);
@@ -219,7 +223,10 @@ impl Simulator<'_> {
         let applied = disk.try_apply(ticket, key, update);
         if let Err(StorageError::Failed) = applied {
             self.meter.count(Counter::RecordsTooLarge);
-            self.oracle.facts.note(self.queue.now(), key, KeyFact::TooLarge);
+            self.oracle
+                .evidence
+                .excuses
+                .note(self.queue.now(), key, KeyFact::TooLarge);
         }
         let result = applied?;
 
@@ -232,7 +239,13 @@ impl Simulator<'_> {
             if self.nodes[node].disk.log.ends_with_delta() {
                 self.note_state(node, State::LargeValueChanged, None);
             }
-            self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
+            let applied = Applied {
+                key,
+                update,
+                before: &before,
+                change,
+            };
+            self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, &applied));
             self.checkpoints.note_stored_state(
                 self.queue.now(),
                 &self.clients,
@@ -245,7 +258,8 @@ impl Simulator<'_> {
             && is_too_large(&self.scenario.cluster, &self.nodes[node].disk, key, update)
         {
             self.oracle
-                .facts
+                .evidence
+                .excuses
                 .too_large
                 .insert(write.request, self.queue.now());
         }
@@ -270,7 +284,8 @@ impl Simulator<'_> {
             let took = self.scenario.disk.sync.sample(&mut draws);
             let took = self.disk_speeds.took_ns(node.number(), self.queue.now(), took);
             self.oracle
-                .facts
+                .evidence
+                .excuses
                 .on_disk_work(self.queue.now(), node, None, 0, took);
             self.queue.schedule(took, Event::Synced { node, start });
         }
@@ -370,7 +385,8 @@ impl Simulator<'_> {
             None
         };
         self.oracle
-            .facts
+            .evidence
+            .excuses
             .on_disk_work(self.queue.now(), node, op, 0, took);
         if let Some(StorageOp::Read { .. }) = op {
             self.nodes[node].read_took_ns = took;

@@ -29,7 +29,7 @@ pub(crate) type HeldWrites = BTreeMap<KeyIndex, Vec<WriteId>>;
 
 /// The state of a run, borrowed for checking. Checking may complete and trim the run's records, but cannot
 /// schedule an event or change a node.
-pub(crate) struct Evidence<'a> {
+pub(crate) struct Records<'a> {
     pub scenario: &'a ScenarioFile,
     pub queue: &'a EventQueue,
     pub nodes: &'a Nodes,
@@ -40,7 +40,7 @@ pub(crate) struct Evidence<'a> {
     pub meter: &'a mut Meter,
 }
 
-impl Evidence<'_> {
+impl Records<'_> {
     /// Runs the final checks of the oracles, and shows the checkers what the homes hold.
     pub fn check_disks(&mut self) {
         let undone = self.clients.undo(&self.faults.undone_periods());
@@ -65,9 +65,12 @@ impl Evidence<'_> {
         let snapshot = self
             .nodes
             .snapshot(self.queue, self.clients.truth(), self.network);
-        let shared = self.oracle.ledger.shared_states(&snapshot);
-        self.oracle
-            .check_change_logs(shared.iter(), &self.faults.undone_periods());
+        let shared = self.oracle.checks.ledger.shared_states(&snapshot);
+        self.oracle.checks.change_logs.check(
+            shared.iter(),
+            &self.faults.undone_periods(),
+            &mut self.oracle.findings,
+        );
         self.oracle.finish(&snapshot, &ring);
     }
 
@@ -79,10 +82,10 @@ impl Evidence<'_> {
             (Counter::MessagesDelayed, self.network.delayed),
             (
                 Counter::RequestsDoneTwice,
-                self.oracle.once_per_request.applied_twice_count(),
+                self.oracle.evidence.repeats.applied_twice_count(),
             ),
             (Counter::FalseSiblingsExplained, stored.explained),
-            (Counter::ValuesExpired, self.oracle.expiry.expired_count),
+            (Counter::ValuesExpired, self.oracle.checks.expiry.expired_count),
             (Counter::Deletes, self.oracle.totals.deletes),
         ] {
             if count > 0 {
@@ -95,7 +98,7 @@ impl Evidence<'_> {
     /// Counts the `lost` writes, except those that were overwritten later.
     pub(crate) fn count_lost(&mut self, mut lost: Vec<LostWrite>, held: &HeldWrites) {
         if !lost.is_empty() {
-            let drops = &self.oracle.version_drops;
+            let drops = &self.oracle.evidence.version_drops;
             let overwritten = self.take_overwritten(&mut lost, held).into_iter();
             let displaced =
                 overwritten.filter(|write| drops.order_of_replacement(*write) == Some(Order::Concurrent));
@@ -110,7 +113,7 @@ impl Evidence<'_> {
         let Oracle {
             findings,
             totals,
-            request_samples,
+            evidence,
             ..
         } = &*self.oracle;
         let mut violations: Vec<_> = totals.first_lost.iter().chain(&findings.facts).cloned().collect();
@@ -119,7 +122,7 @@ impl Evidence<'_> {
             violations.push(facts.found_by(CONVERGE, format!("replicas of {key} differ")));
         }
         violations.extend(self.first_hint_left());
-        violations.extend(request_samples.violations(self.clients));
+        violations.extend(evidence.request_samples.violations(self.clients));
         violations
     }
 
@@ -146,7 +149,7 @@ impl Evidence<'_> {
         let until_ns = self.clients.overwritten_until_ns(|key| {
             let mut survivors = truth.known_to(held.get(&key).into_iter().flatten().copied());
             // A delete survives the reaping of its tombstone.
-            survivors.join(&self.oracle.reaped_tombstones().shown_by(
+            survivors.join(&self.oracle.evidence.reaped_tombstones.shown_by(
                 truth,
                 &keys[key.position()],
                 &Siblings::default(),
@@ -154,7 +157,7 @@ impl Evidence<'_> {
             survivors
         });
 
-        let drops = &self.oracle.version_drops;
+        let drops = &self.oracle.evidence.version_drops;
         let overwritten = lost.extract_if(.., |&mut LostWrite { write, acked_ns, .. }| {
             if let Some((_, dropped_ns)) = drops.replacement(write)
                 && let Some(key) = truth.key_of(write)
@@ -251,23 +254,25 @@ impl Evidence<'_> {
     fn observations(&self) -> Observations {
         let mut observations = Observations::default();
         observations.destroyed = self.oracle.destroyed_writes(self.clients);
-        observations.forgotten = self.oracle.siblings.forgotten().clone();
-        observations.revived = self.oracle.siblings.revived.clone();
-        observations.expired = self.oracle.expiry.expired.clone();
-        let changes = self.oracle.data_types.expired.iter();
+        observations.forgotten = self.oracle.evidence.pruning.forgotten().clone();
+        observations.revived = self.oracle.evidence.pruning.revived.clone();
+        observations.expired = self.oracle.checks.expiry.expired.clone();
+        let changes = self.oracle.checks.data_types.expired.iter();
         observations
             .expired
             .extend(changes.filter_map(|request| self.clients.log.change_of(*request)));
 
-        observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
+        observations.has_exact_clocks = self.oracle.checks.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
         observations.has_standstill = self.scenario.standstill;
 
         let internals = observations
             .internals
-            .insert(self.oracle.facts.internals(self.queue.now()));
-        internals.reaped.clone_from(&self.oracle.reaped_before_loss);
+            .insert(self.oracle.evidence.excuses.internals(self.queue.now()));
+        internals
+            .reaped
+            .clone_from(&self.oracle.evidence.reaped_before_loss);
         let deletes = self
             .clients
             .log
@@ -275,18 +280,24 @@ impl Evidence<'_> {
             .filter(|write| write.change == Change::Delete && write.outcome() == Outcome::Unknown);
         internals.unapplied = deletes
             .map(|write| write.id)
-            .filter(|write| !self.oracle.has_applied(*write))
+            .filter(|write| self.oracle.evidence.applied.get(write).is_none())
             .collect();
-        let recounted = self.oracle.data_types.recounted.iter();
+        let recounted = self
+            .oracle
+            .checks
+            .data_types
+            .recounted
+            .iter()
+            .chain(&self.oracle.checks.change_logs.recounted);
         internals.recounted = recounted
             .filter_map(|request| self.clients.log.change_of(*request))
             .collect();
-        let duplicated = self.oracle.once_per_request.duplicated.iter();
+        let duplicated = self.oracle.checks.once_per_request.duplicated.iter();
         internals.duplicated = duplicated
             .filter_map(|request| self.clients.truth().of_request(*request))
             .collect();
-        let puts = self.oracle.once_per_request.excused();
-        let updates = self.oracle.data_types.repeated();
+        let puts = self.oracle.evidence.repeats.excused();
+        let updates = self.oracle.checks.data_types.repeated();
         internals.repeated = puts
             .filter_map(|request| self.clients.truth().of_request(request))
             .chain(updates.filter_map(|request| self.clients.log.change_of(request)))
@@ -301,7 +312,7 @@ impl Evidence<'_> {
         internals.drift_max_ppm = self.scenario.clock.drift_max_ppm;
         internals.message_times = self.network.outages.times.clone();
 
-        observations.outages = self.oracle.node_outages.until(self.queue.now());
+        observations.outages = self.oracle.evidence.node_outages.until(self.queue.now());
         observations
             .outages
             .extend(self.network.outages.iter().map(Outage::from));
@@ -337,7 +348,12 @@ impl Evidence<'_> {
             all.merge(state, Policy::KeepSiblings)
         });
 
-        let is_reaped = |write| self.oracle.reaped_tombstones().is_optional(truth, key, write);
+        let is_reaped = |write| {
+            self.oracle
+                .evidence
+                .reaped_tombstones
+                .is_optional(truth, key, write)
+        };
         let versions = all
             .versions()
             .iter()

@@ -15,8 +15,7 @@ pub struct StaleDisks {
     nodes: BTreeSet<NodeId>,
     /// The writes that each restored disk held when it was restored.
     restored_writes: BTreeMap<NodeId, BTreeSet<WriteId>>,
-    /// The nodes that have not served since their disks were restored.
-    pub unused: BTreeSet<NodeId>,
+
     /// The keys that each node has written since its disk was restored.
     rewritten: BTreeMap<NodeId, BTreeSet<Key>>,
     /// The nodes that an operator has forced to start, on any disk.
@@ -42,7 +41,6 @@ impl StaleDisks {
         self.nodes.remove(&node);
         self.restored_writes.remove(&node);
         self.rewritten.remove(&node);
-        self.unused.remove(&node);
     }
 
     pub fn on_start(&mut self, node: NodeId) {
@@ -54,7 +52,6 @@ impl StaleDisks {
         let writes = states.flat_map(|(_, state)| snapshot.truth.of_siblings(state));
         self.restored_writes.insert(node, writes.collect());
         self.nodes.insert(node);
-        self.unused.insert(node);
     }
 
     pub fn on_write(&mut self, node: NodeId, key: &Key) {
@@ -95,7 +92,6 @@ impl StaleDisks {
     /// Called when all disks are replaced at once.
     pub fn on_rollback(&mut self) {
         self.restored_writes.clear();
-        self.unused.clear();
     }
 
     /// Returns whether `node` has a stale disk, and may have received `write` from another one. That includes

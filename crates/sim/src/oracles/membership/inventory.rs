@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::ring::Partition;
+use cartwheel_core::ring::{Partition, Ring};
 
-use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
+use crate::oracles::versions::dots::NodeStart;
 use crate::scenario::invariant::Invariant;
-use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]
 pub struct InventoryOracle {
@@ -21,41 +21,54 @@ pub struct InventoryOracle {
     is_cluster_forgotten: bool,
 }
 
-impl InventoryOracle {
-    /// Called when a fault has destroyed the last copy of an acknowledged write. `is_refilling` says whether
-    /// a node has yet to fetch the partition of `key` again.
-    pub fn on_write_destroyed(
+impl Subscriber for InventoryOracle {
+    fn write_destroyed(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
+        Scene {
+            snapshot, evidence, ..
+        }: Scene<'_>,
         key: &Key,
-        is_refilling: impl Fn(NodeId, Partition) -> bool,
     ) {
         let partition = snapshot.partition(key);
         let mut homes = snapshot.homes(key).iter();
-        if homes.all(|&home| !snapshot.process(home).exists || is_refilling(home, partition)) {
+        if homes
+            .all(|&home| !snapshot.process(home).exists || evidence.recoveries.is_refilling(home, partition))
+        {
             self.lost.insert(partition, key.clone());
         }
     }
 
-    /// Called when a node starts after a fault gave it reason to doubt its disk.
-    pub fn on_start_after_loss(&mut self, snapshot: &ClusterSnapshot<'_>) {
+    fn started(
+        &mut self,
+        Scene {
+            snapshot, evidence, ..
+        }: Scene<'_>,
+        node: NodeId,
+        _: NodeStart,
+    ) {
+        if !evidence.may_lack_data(node) {
+            return;
+        }
         let existing = snapshot.processes.iter().filter(|process| process.exists);
         let mut saved = existing.filter_map(|process| process.disk.cluster.as_deref());
         self.is_cluster_forgotten |= saved.all(|cluster| cluster.id().is_none());
     }
 
     /// A backup or snapshot brings its complete copies back.
-    pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+    fn disk_restored(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId) {
         self.lost.retain(|_, key| !snapshot.homes(key).contains(&node));
     }
 
-    /// `is_hit` says whether a fault has ever given a node a reason to doubt its disk.
-    pub fn finish(
-        &self,
-        snapshot: &ClusterSnapshot<'_>,
-        is_hit: impl Fn(NodeId) -> bool,
-        findings: &mut Findings,
+    fn ended(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        _: &Ring,
     ) {
+        let is_hit = |node| evidence.may_lack_data(node);
         for status in snapshot.statuses().filter(cartwheel_core::Status::serves) {
             let node = status.node();
             if !snapshot.process(node).config.keeps_inventory {
@@ -94,12 +107,15 @@ impl InventoryOracle {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::oracles::evidence::Evidence;
+    use crate::oracles::test_history::found_after;
     use crate::run::{Observers, Simulator};
     use crate::scenario::file::ScenarioFile;
+    use crate::world::cluster_snapshot::ClusterSnapshot;
+    use super::*;
 
     /// Calls `test` at the end of a run in which the first `wiped` of three nodes lose their disks, with N = 2.
-    fn after_wiping(wiped: u32, test: impl FnOnce(&InventoryOracle, &ClusterSnapshot<'_>)) {
+    fn after_wiping(wiped: u32, test: impl FnOnce(&mut InventoryOracle, &ClusterSnapshot<'_>)) {
         let wipe = |node| format!("{{ wipe_disk = {{ at = '2s', lasts = '100ms', node = {node} }} }}");
         let faults = Vec::from_iter((1..=wiped).map(wipe)).join(", ");
         let text = format!(
@@ -110,13 +126,19 @@ mod tests {
         let scenario = ScenarioFile::parse("test", &text).unwrap();
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
-        simulator.inform(|oracle, snapshot| test(&oracle.inventory, snapshot));
+        simulator.inform(|oracle, snapshot| test(&mut oracle.checks.inventory, snapshot));
     }
 
-    fn holds(oracle: &InventoryOracle, snapshot: &ClusterSnapshot<'_>, wiped: u64) -> bool {
-        let mut findings = Findings::default();
-        oracle.finish(snapshot, |node| node.0 <= wiped, &mut findings);
-        findings.facts.is_empty()
+    fn holds(oracle: &mut InventoryOracle, snapshot: &ClusterSnapshot<'_>, wiped: u64) -> bool {
+        let mut evidence = Evidence::default();
+        for node in 1..=wiped {
+            evidence.losses.on_disk_lost(0, NodeId(node));
+        }
+        let ring = snapshot.ring(NodeId(1)).unwrap();
+        found_after(Invariant::RingConverge, snapshot, &evidence, |scene| {
+            oracle.ended(scene, ring)
+        })
+        .is_empty()
     }
 
     #[test]

@@ -9,9 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_check::ViolationKind;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::StoreMark;
+use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
+use cartwheel_core::{Event, Input, Output};
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::{found, number};
+use crate::oracles::versions::dots::NodeStart;
 use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
@@ -51,6 +55,72 @@ enum Witness {
     Answered(Option<StoreMark>),
     /// Its answer arrived at this time.
     Heard(u64),
+}
+
+impl Subscriber for OldCopyOracle {
+    fn started(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, start: NodeStart) {
+        let commits = snapshot.disk(node).log.written();
+        self.on_start(
+            node,
+            StoreMark {
+                store: start.store,
+                boot: start.boot,
+                commits,
+            },
+        );
+    }
+
+    fn crashed(&mut self, _: Scene<'_>, node: NodeId) {
+        self.on_stop(node);
+    }
+
+    fn received(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, input: &Input) {
+        let Input::Peer { from, message } = input else {
+            return;
+        };
+        match *message {
+            Message::Replica(ReplicaMessage::Held { mark, .. })
+                if snapshot.status(node).is_some_and(|status| status.serves()) =>
+            {
+                self.on_acknowledged(node, *from, mark);
+            }
+            Message::Membership(MembershipMessage::Greeting { mine, yours, .. })
+                if snapshot
+                    .status(node)
+                    .is_some_and(|status| !status.cluster().is_gone(*from)) =>
+            {
+                self.on_greeting_received(snapshot.at_ns, *from, node, mine, yours);
+            }
+            _ => {}
+        }
+    }
+
+    fn emitted(&mut self, _: Scene<'_>, node: NodeId, output: &Output) {
+        match output {
+            Output::Send {
+                to,
+                message: Message::Membership(MembershipMessage::Greeting { yours, .. }),
+            } => self.on_greeting_sent(node, *to, *yours),
+            Output::Event(Event::OldCopy { .. } | Event::PartitionRecovered { .. }) => self.on_noticed(node),
+            _ => {}
+        }
+    }
+
+    fn inspected(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        _: NodeId,
+    ) {
+        let is_recovering = |node| {
+            snapshot
+                .status(node)
+                .is_some_and(|status| status.recovering() > 0)
+        };
+        let serves = |node| snapshot.status(node).is_some_and(|status| status.serves());
+        self.inspect(is_recovering, serves, findings);
+    }
 }
 
 impl OldCopyOracle {

@@ -7,15 +7,14 @@ use std::sync::Arc;
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Cluster, MemberStatus};
-use cartwheel_core::ring::{Phase, RingEpoch};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
+use cartwheel_core::ring::{Phase, Ring, RingEpoch};
+use cartwheel_core::{AdminOp, AdminRequest, Input, Output};
 
 use crate::oracles::Findings;
-use crate::oracles::evidence::losses::Losses;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
-use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]
 pub struct OperatorActOracle {
@@ -46,9 +45,11 @@ struct SecondLeave {
     requested_ns: u64,
 }
 
-impl OperatorActOracle {
-    pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &AdminRequest) {
-        let AdminRequest { call, op } = request;
+impl Subscriber for OperatorActOracle {
+    fn received(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, input: &Input) {
+        let Input::Admin(AdminRequest { call, op }) = input else {
+            return;
+        };
         let cluster = snapshot.status(node).map(|status| status.cluster());
         match op {
             AdminOp::Cancel { .. } => self.on_cancel(cluster),
@@ -65,6 +66,48 @@ impl OperatorActOracle {
         }
     }
 
+    fn emitted(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, output: &Output) {
+        let Output::AdminReply(reply) = output else { return };
+        let must_persist = self.calls.remove(&(node, reply.call));
+        if reply.result.is_err() {
+            self.second_leaves
+                .retain(|leave| (leave.node, leave.call) != (node, reply.call));
+        } else if must_persist && let Some(saved) = &snapshot.disk(node).cluster {
+            self.acknowledged.push(AcknowledgedAction {
+                node,
+                at_ns: snapshot.at_ns,
+                saved: saved.clone(),
+            });
+        }
+    }
+
+    fn ended(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        _: &Ring,
+    ) {
+        // A run that did not settle is reported elsewhere.
+        let Some(status) = snapshot.statuses().find(|status| status.serves()) else {
+            return;
+        };
+        let last = status.cluster();
+        if last.ring.phase().is_some() {
+            return;
+        }
+
+        let is_lost = |node: NodeId, since_ns| {
+            evidence.losses.is_cluster_state_lost_since(since_ns, node) || !snapshot.process(node).exists
+        };
+        self.check_second_leaves(snapshot.at_ns, last, is_lost, findings);
+        self.check_acknowledged(last, is_lost, findings);
+    }
+}
+
+impl OperatorActOracle {
     fn on_cancel(&mut self, cluster: Option<&Cluster>) {
         self.was_cancel_tried = true;
         self.second_leaves.clear();
@@ -92,37 +135,6 @@ impl OperatorActOracle {
                 });
             }
         }
-    }
-
-    pub fn on_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &AdminReply) {
-        let must_persist = self.calls.remove(&(node, reply.call));
-        if reply.result.is_err() {
-            self.second_leaves
-                .retain(|leave| (leave.node, leave.call) != (node, reply.call));
-        } else if must_persist && let Some(saved) = &snapshot.disk(node).cluster {
-            self.acknowledged.push(AcknowledgedAction {
-                node,
-                at_ns: snapshot.at_ns,
-                saved: saved.clone(),
-            });
-        }
-    }
-
-    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, findings: &mut Findings) {
-        // A run that did not settle is reported elsewhere.
-        let Some(status) = snapshot.statuses().find(|status| status.serves()) else {
-            return;
-        };
-        let last = status.cluster();
-        if last.ring.phase().is_some() {
-            return;
-        }
-
-        let is_lost = |node: NodeId, since_ns| {
-            losses.is_cluster_state_lost_since(since_ns, node) || !snapshot.process(node).exists
-        };
-        self.check_second_leaves(snapshot.at_ns, last, is_lost, findings);
-        self.check_acknowledged(last, is_lost, findings);
     }
 
     fn check_second_leaves(
@@ -209,7 +221,11 @@ fn has_begun_to_leave(cluster: &Cluster, node: NodeId) -> bool {
 mod tests {
     use cartwheel_core::ring::Ring;
 
+    use crate::oracles::evidence::Evidence;
+    use crate::oracles::evidence::losses::Losses;
+    use crate::oracles::test_history::found_after;
     use super::*;
+
 
     #[test]
     fn a_final_state_without_an_acknowledged_action_is_reported() {
@@ -285,9 +301,12 @@ mod tests {
                 losses.on_cluster_state_lost(lost_ns, NodeId(node));
                 losses.on_disk_lost(5, NodeId(1));
                 losses.on_disk_damaged(NodeId(1));
-                let mut findings = Findings::default();
-                oracle.finish(snapshot, &losses, &mut findings);
-                assert_eq!(findings.violations(Invariant::RingConverge).count, violations);
+                let mut evidence = Evidence::default();
+                evidence.losses = losses;
+                let found = found_after(Invariant::RingConverge, snapshot, &evidence, |scene| {
+                    oracle.ended(scene, &saved.ring)
+                });
+                assert_eq!(found.len(), violations);
             }
         });
     }

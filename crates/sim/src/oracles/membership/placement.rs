@@ -23,12 +23,11 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 
-use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
-use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// The maximum difference between the partition counts of two members with equal shares. Determined
 /// empirically (see [`cartwheel_core::ring::claim_homes`]).
@@ -42,9 +41,15 @@ pub struct PlacementOracle {
     layouts: BTreeSet<Vec<NodeId>>,
 }
 
-impl PlacementOracle {
+impl Subscriber for PlacementOracle {
     /// Checks the ring version of `node` if it is new.
-    pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
+    fn ring_changed(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        node: NodeId,
+    ) {
         let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else {
             return;
         };
@@ -68,6 +73,37 @@ impl PlacementOracle {
         }
     }
 
+    /// Checks at the end of a run that each record is on one of its homes. `ring` is the final ring of all
+    /// nodes.
+    fn ended(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        ring: &Ring,
+    ) {
+        findings.count(Invariant::Placement, 1);
+        for (node, process) in NodeIndex::all(snapshot.processes.len())
+            .map(NodeIndex::id)
+            .zip(snapshot.processes)
+        {
+            let status = process.status().and_then(|status| status.cluster().status(node));
+            if !process.exists || status.is_none_or(|status| status.is_gone()) {
+                continue;
+            }
+
+            let stray = |key: &&Key| !ring.is_home(node, key.token(), snapshot.n);
+            if let Some(key) = process.disk.keys().find(stray) {
+                let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+                findings.add(Invariant::Placement, facts, || {
+                    format!("at the end {node} holds {key} but is not one of its homes")
+                });
+            }
+        }
+    }
+}
+
+impl PlacementOracle {
     /// Records the layout of a new ring, and describes the first rule that it breaks.
     fn find_problem(&mut self, cluster: &Cluster, n: u8) -> Option<String> {
         let ring = &cluster.ring;
@@ -97,28 +133,6 @@ impl PlacementOracle {
         let is_uneven =
             imbalance > self.first_imbalance.max(IMBALANCE_MAX) && has_equal_shares(cluster, homes);
         is_uneven.then(|| format!("one node holds {imbalance} more partitions than another"))
-    }
-
-    /// Checks at the end of a run that each record is on one of its homes. `ring` is the final ring of all
-    /// nodes.
-    pub fn finish(snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
-        for (node, process) in NodeIndex::all(snapshot.processes.len())
-            .map(NodeIndex::id)
-            .zip(snapshot.processes)
-        {
-            let status = process.status().and_then(|status| status.cluster().status(node));
-            if !process.exists || status.is_none_or(|status| status.is_gone()) {
-                continue;
-            }
-
-            let stray = |key: &&Key| !ring.is_home(node, key.token(), snapshot.n);
-            if let Some(key) = process.disk.keys().find(stray) {
-                let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-                findings.add(Invariant::Placement, facts, || {
-                    format!("at the end {node} holds {key} but is not one of its homes")
-                });
-            }
-        }
     }
 }
 

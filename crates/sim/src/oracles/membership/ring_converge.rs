@@ -17,9 +17,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_check::{Skip, Violation, ViolationKind};
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::{Cluster, MemberStatus, Members};
+use cartwheel_core::ring::{Partition, Ring};
+use cartwheel_core::{Event, Output};
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::{found, number};
+use crate::oracles::versions::dots::NodeStart;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
@@ -84,11 +88,117 @@ impl MembershipView {
     }
 }
 
-impl RingConvergeOracle {
-    pub fn on_start(&mut self, store: StoreId) {
-        *self.starts.entry(store).or_default() += 1;
+impl Subscriber for RingConvergeOracle {
+    fn ended(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        _: &Ring,
+    ) {
+        findings.count(Invariant::RingConverge, 1);
+        let views = serving_nodes(snapshot);
+        for &(node, cluster) in &views {
+            if must_postpone_leave(cluster, node) {
+                findings.skip(Skip::ClusterChanged);
+            }
+        }
+
+        let mut add = |facts, what: String| {
+            findings.add(Invariant::RingConverge, facts, || format!("at the end {what}"));
+        };
+
+        for pair in views.windows(2) {
+            let [(one, view), (other, other_view)] = pair else {
+                continue;
+            };
+            if view.digest() != other_view.digest() {
+                let facts = Violation::of(ViolationKind::Disagreement)
+                    .node(number(*one))
+                    .peer(number(*other));
+                add(
+                    facts,
+                    format!("{one} and {other} disagree on the cluster's state"),
+                );
+            }
+        }
+
+        for &(node, cluster) in &views {
+            for problem in self.final_problems(snapshot, node, cluster) {
+                add(Violation::of(ViolationKind::Other).node(number(node)), problem);
+            }
+        }
     }
 
+    fn started(&mut self, _: Scene<'_>, _: NodeId, start: NodeStart) {
+        *self.starts.entry(start.store).or_default() += 1;
+    }
+
+    fn emitted(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+        output: &Output,
+    ) {
+        match output {
+            Output::StartOver { .. } => {
+                self.on_store_quarantined(snapshot, node, evidence.losses.has_lost(node), findings)
+            }
+            Output::Event(Event::PartitionRecovered { partition }) if !evidence.may_lack_data(node) => {
+                check_needless_recovery(snapshot, node, *partition, findings)
+            }
+            _ => {}
+        }
+    }
+
+    fn ring_changed(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+    ) {
+        if let Some((before, after)) = evidence.cancelled_ring.as_ref().zip(snapshot.ring(node)) {
+            super::cancels::check(snapshot.at_ns, node, before, after, findings);
+        }
+        self.check_node(snapshot, node, findings);
+    }
+
+    fn members_changed(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        node: NodeId,
+    ) {
+        self.check_node(snapshot, node, findings);
+    }
+
+    fn inspected(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        in_turn: NodeId,
+    ) {
+        for node in NodeIndex::all(snapshot.processes.len()).filter(|node| !evidence.may_lack_data(node.id()))
+        {
+            evidence.node_outages.check_serving(snapshot, node, findings);
+        }
+        self.record_departures(snapshot);
+        self.check_node(snapshot, in_turn, findings);
+    }
+}
+
+impl RingConvergeOracle {
     /// Called when `node` quarantines its store as stale. Either it must have lost data, or another copy must
     /// have been started more often, or it must be unable to tell whether it has missed a reaping.
     pub fn on_store_quarantined(
@@ -150,40 +260,6 @@ impl RingConvergeOracle {
         }
     }
 
-    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let views = serving_nodes(snapshot);
-        for &(node, cluster) in &views {
-            if must_postpone_leave(cluster, node) {
-                findings.skip(Skip::ClusterChanged);
-            }
-        }
-
-        let mut add = |facts, what: String| {
-            findings.add(Invariant::RingConverge, facts, || format!("at the end {what}"));
-        };
-
-        for pair in views.windows(2) {
-            let [(one, view), (other, other_view)] = pair else {
-                continue;
-            };
-            if view.digest() != other_view.digest() {
-                let facts = Violation::of(ViolationKind::Disagreement)
-                    .node(number(*one))
-                    .peer(number(*other));
-                add(
-                    facts,
-                    format!("{one} and {other} disagree on the cluster's state"),
-                );
-            }
-        }
-
-        for &(node, cluster) in &views {
-            for problem in self.final_problems(snapshot, node, cluster) {
-                add(Violation::of(ViolationKind::Other).node(number(node)), problem);
-            }
-        }
-    }
-
     fn final_problems(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, cluster: &Cluster) -> Vec<String> {
         let mut problems = Vec::new();
         if let Some(phase) = cluster.ring.phase() {
@@ -207,6 +283,25 @@ impl RingConvergeOracle {
             ));
         }
         problems
+    }
+}
+
+/// Checks that a node that has never lost data has not given up its vote while it fetched `partition`.
+fn check_needless_recovery(
+    snapshot: &ClusterSnapshot<'_>,
+    node: NodeId,
+    Partition(partition): Partition,
+    findings: &mut Findings,
+) {
+    let own = snapshot
+        .status(node)
+        .and_then(|status| status.cluster().members.get(&node));
+    if own.is_some_and(|own| own.lost.value) {
+        let facts = found(ViolationKind::NeedlessRecovery, node, snapshot.at_ns);
+        findings.add(Invariant::RingConverge, facts, || {
+            let at = seconds(snapshot.at_ns);
+            format!("{node} had no vote on partition {partition} until {at}, although it has never lost data")
+        });
     }
 }
 

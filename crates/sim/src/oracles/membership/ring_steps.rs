@@ -16,10 +16,9 @@ use cartwheel_core::version::{Siblings, Version};
 use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::{found, number};
 use crate::oracles::requests::durable::{Claim, covers};
-use crate::oracles::versions::ledger::LedgerOracle;
-use crate::run::standstill::is_probed;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
 use crate::workload::Truth;
@@ -49,14 +48,15 @@ struct OldRecord {
     state: Siblings,
 }
 
-impl RingStepOracle {
-    pub fn on_ring_changed(
+impl Subscriber for RingStepOracle {
+    fn ring_changed(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        losses: &Losses,
-        ledger: &LedgerOracle,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
         node: NodeId,
-        findings: &mut Findings,
     ) {
         let Some(ring) = snapshot.ring(node) else { return };
         if ring.phase() == Some(Phase::Copying) {
@@ -73,12 +73,14 @@ impl RingStepOracle {
                 // The check needs the ground truth, which does not cover the ledger's keys.
                 change
                     .records
-                    .retain(|record| !ledger.owns(&record.key) && !is_probed(&record.key));
-                change.check(snapshot, losses, node, findings);
+                    .retain(|record| evidence.is_of_workload(&record.key));
+                change.check(snapshot, &evidence.losses, node, findings);
             }
         }
     }
+}
 
+impl RingStepOracle {
     fn on_change_learned(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, ring: &Ring) {
         let cluster = snapshot.status(node).map(|status| status.cluster());
         let entry = self.changes.entry(ring.advanced().version()).or_insert_with(|| {

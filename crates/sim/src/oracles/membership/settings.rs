@@ -13,14 +13,15 @@ use std::sync::Arc;
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Cluster, PlanError};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
+use cartwheel_core::ring::Ring;
+use cartwheel_core::{AdminOp, Input, Output};
 
 use self::fields::{Field, Value};
 use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
-use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Disk;
 
 #[derive(Debug, Default)]
@@ -63,8 +64,9 @@ impl Change {
     }
 }
 
-impl SettingsOracle {
-    pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &AdminRequest) {
+impl Subscriber for SettingsOracle {
+    fn received(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, input: &Input) {
+        let Input::Admin(request) = input else { return };
         let Some(status) = snapshot.status(node).filter(|_| request.op.changes_settings()) else {
             return;
         };
@@ -81,13 +83,15 @@ impl SettingsOracle {
         }
     }
 
-    pub fn on_reply(
+    fn emitted(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
         node: NodeId,
-        reply: &AdminReply,
-        findings: &mut Findings,
+        output: &Output,
     ) {
+        let Output::AdminReply(reply) = output else { return };
         let Some(index) = self.in_flight.remove(&(node, reply.call)) else {
             return;
         };
@@ -159,7 +163,12 @@ impl SettingsOracle {
     }
 
     /// Stops relying on the changes that a fault has left on too few disks.
-    pub fn on_state_lost(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    fn cluster_state_lost(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+    ) {
         self.state_lost_ns = Some(snapshot.at_ns);
         for change in &mut self.changes {
             let Outcome::Acknowledged { state, .. } = &change.outcome else {
@@ -179,7 +188,13 @@ impl SettingsOracle {
         }
     }
 
-    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    fn ended(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        _: &Ring,
+    ) {
         // A run that did not settle is reported elsewhere.
         if let Some(status) = snapshot.statuses().find(|status| status.serves())
             && let Some(mistake) = self.find_mistake(status.cluster(), |_, _| true)
@@ -188,7 +203,9 @@ impl SettingsOracle {
             report(snapshot.at_ns, node, &format!("{node} had {mistake}"), findings);
         }
     }
+}
 
+impl SettingsOracle {
     /// Describes a field whose value in `cluster` the changes for which `is_binding` holds rule out.
     fn find_mistake(&self, cluster: &Cluster, is_binding: impl Fn(usize, &Change) -> bool) -> Option<String> {
         for (field, writes) in &self.writes {

@@ -10,12 +10,11 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Cluster};
 use cartwheel_core::{AdminOp, Input};
 
-use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
-use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]
 pub struct StagedChangeOracle {
@@ -27,15 +26,17 @@ pub struct StagedChangeOracle {
     released: BTreeSet<NodeId>,
 }
 
-impl StagedChangeOracle {
+impl Subscriber for StagedChangeOracle {
     /// Checks the effect of the previous input of `node`, and notes what `input` releases.
-    pub fn on_input(
+    fn received(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
         node: NodeId,
         input: &Input,
-        may_lack_data: impl Fn(NodeId) -> bool,
-        findings: &mut Findings,
     ) {
         if self.requested.is_empty() && !matches!(input, Input::Admin(_)) {
             return;
@@ -51,7 +52,7 @@ impl StagedChangeOracle {
             // A node on a stale disk exchanges its cluster state for that of the members.
             if let Some(member) = self
                 .find_dropped(node, before, cluster)
-                .filter(|_| !may_lack_data(node))
+                .filter(|_| !evidence.may_lack_data(node))
             {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns);
                 findings.add(Invariant::RingConverge, facts, || {
@@ -69,6 +70,13 @@ impl StagedChangeOracle {
         }
     }
 
+    /// A crash may lose the changes that `node` has not saved.
+    fn crashed(&mut self, _: Scene<'_>, node: NodeId) {
+        NodeIndex::from_id(node).entry_in(&mut self.views).clear();
+    }
+}
+
+impl StagedChangeOracle {
     fn find_dropped(&self, node: NodeId, before: BTreeMap<NodeId, Change>, now: &Cluster) -> Option<NodeId> {
         for (member, change) in before {
             let is_missing = !now.staged.value.contains_key(&member) && !self.released.contains(&member);
@@ -95,10 +103,5 @@ impl StagedChangeOracle {
             AdminOp::Clear => self.released.extend(cluster.staged.value.keys()),
             _ => {}
         }
-    }
-
-    /// A crash may lose the changes that `node` has not saved.
-    pub fn on_crash(&mut self, node: NodeId) {
-        NodeIndex::from_id(node).entry_in(&mut self.views).clear();
     }
 }

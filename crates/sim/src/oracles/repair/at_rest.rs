@@ -10,6 +10,7 @@ use cartwheel_core::storage::StorageOp;
 use cartwheel_core::{Event, Output};
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -23,6 +24,14 @@ pub struct RestOracle {
     count: u64,
     /// A description of the last work.
     last: String,
+}
+
+impl Subscriber for RestOracle {
+    fn emitted(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, output: &Output) {
+        if self.converged_ns.is_some() && !is_renewal(snapshot, node, output) {
+            self.on_output(snapshot.at_ns, node, output);
+        }
+    }
 }
 
 impl RestOracle {
@@ -41,7 +50,13 @@ impl RestOracle {
         }
     }
 
-    pub fn on_timeout(&self, at_ns: u64, findings: &mut Findings) {
+    /// Checks that the nodes have been idle for `rest_ns`.
+    pub fn on_rest_over(&self, at_ns: u64, rest_ns: u64, findings: &mut Findings) {
+        findings.count(Invariant::AtRest, 1);
+        if at_ns >= self.last_work_ns + rest_ns {
+            return;
+        }
+
         let converged_ns = self.converged_ns.unwrap_or(at_ns);
         let facts = Violation::of(ViolationKind::Other).at_ns(at_ns);
         findings.add(Invariant::AtRest, facts, || {
@@ -57,7 +72,7 @@ impl RestOracle {
 }
 
 /// Returns whether `output` may only renew the lease of a disk. That is due about ten times per retention.
-pub fn is_renewal(snapshot: &ClusterSnapshot<'_>, node: NodeId, output: &Output) -> bool {
+fn is_renewal(snapshot: &ClusterSnapshot<'_>, node: NodeId, output: &Output) -> bool {
     matches!(output, Output::Storage(request) if matches!(request.op, StorageOp::SaveCluster { .. }))
         && snapshot.process(node).may_outlive_lease(snapshot.at_ns)
         && snapshot.process(node).config.tombstone_retention.is_some()
@@ -117,7 +132,7 @@ mod tests {
         assert_eq!(oracle.last_work_ns, 2_000_000);
         oracle.on_output(4_000_000, NodeId(1), &repair);
         assert_eq!(oracle.last_work_ns, 4_000_000);
-        oracle.on_timeout(9_000_000, &mut findings);
+        oracle.on_rest_over(9_000_000, 6_000_000, &mut findings);
         assert_eq!(
             findings.examples(Invariant::AtRest),
             [

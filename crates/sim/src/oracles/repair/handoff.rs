@@ -14,17 +14,20 @@
 //! A home may lose a copy to a fault after acknowledging it. The node that then drops its own copy is not to
 //! blame, even if that was the last one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cartwheel_check::{Skip, Violation, ViolationKind, WriteId};
-use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Event, Key, Output, Update};
 
 use super::hints::HintId;
 use crate::oracles::Findings;
+use crate::oracles::evidence::Evidence;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::facts::{Applied, RemovalCause, Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::oracles::requests::durable::Claim;
 use crate::scenario::invariant::Invariant;
@@ -38,19 +41,8 @@ const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct HandoffOracle {
-    acked: BTreeMap<Key, AckedWrites>,
-    /// For each node and key that it has asked its store to drop: the key's homes at that moment, with one
-    /// list for each ring version in use. There is no entry if the node was itself a home.
-    receivers: Lookup<(NodeId, Key), Vec<Vec<NodeId>>>,
     /// The state for which each hint was last stored.
     hinted: Lookup<HintId, Siblings>,
-}
-
-#[derive(Debug)]
-pub struct AckedWrites {
-    /// The latest of the writes, for looking up the others in the ground truth.
-    pub latest: WriteId,
-    pub writes: WriteSet,
 }
 
 /// A record or a hint that leaves a disk.
@@ -65,60 +57,133 @@ pub struct Removal<'a> {
     pub requested_ns: u64,
 }
 
-impl HandoffOracle {
-    pub fn on_write_acknowledged(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, write: WriteId) {
-        if let Some(place) = snapshot.truth.place(write) {
-            let acked = self.acked.entry(key.clone()).or_insert_with(|| AckedWrites {
-                latest: write,
-                writes: WriteSet::default(),
-            });
-            acked.latest = acked.latest.max(write);
-            acked.writes.insert(place);
-        }
-    }
-
-    pub fn forget_before(&mut self, key: &Key, floor: usize) {
-        if let Some(acked) = self.acked.get_mut(key) {
-            acked.writes.forget_before(floor);
-        }
-    }
-
-    pub fn acked(&self) -> impl Iterator<Item = (&Key, &AckedWrites)> {
-        self.acked.iter()
-    }
-
-    pub fn on_hint_stored(&mut self, holder: NodeId, home: NodeId, key: &Key, state: &Siblings) {
-        let key = key.clone();
-        self.hinted.insert(HintId { holder, home, key }, state.clone());
-    }
-
-    pub fn take_hint(&mut self, holder: NodeId, home: NodeId, key: &Key) -> Option<Siblings> {
-        let key = key.clone();
-        self.hinted.remove(&HintId { holder, home, key })
-    }
-
-    pub fn on_crash(&mut self, node: NodeId) {
+impl Subscriber for HandoffOracle {
+    fn crashed(&mut self, _: Scene<'_>, node: NodeId) {
         self.hinted.retain(|hint, _| hint.holder != node);
     }
 
-    /// Called when `node` decides to drop `key`. The ring can change before a slow disk does so.
-    pub fn on_drop_requested(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
-        if snapshot
-            .ring(node)
-            .is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n))
-        {
-            self.receivers.remove(&(node, key.clone()));
-        } else {
-            self.receivers
-                .insert((node, key.clone()), snapshot.homes_by_ring(key));
+    fn removing(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        removal: Removal<'_>,
+        cause: RemovalCause<'_>,
+    ) {
+        match cause {
+            RemovalCause::HintDelivered { home, is_record_gone } => {
+                Self::on_hint_deleted(snapshot, &evidence.losses, removal, home, findings);
+                if is_record_gone {
+                    Self::check_last_copy(snapshot, evidence, removal, &[vec![home]], findings);
+                }
+            }
+            RemovalCause::Handoff { receivers } => {
+                Self::on_handoff(snapshot, &evidence.losses, removal, receivers, findings);
+                Self::check_last_copy(snapshot, evidence, removal, receivers, findings);
+            }
+            RemovalCause::Reaping => {
+                Self::on_reaped(
+                    snapshot,
+                    removal,
+                    |write| evidence.may_return(write),
+                    evidence.stale_disks.nodes(),
+                    findings,
+                );
+            }
         }
     }
 
-    /// Returns the homes to which `node` has handed `key` off, or `None` if it drops the key as a home.
-    pub fn receivers(&self, node: NodeId, key: &Key) -> Option<Vec<Vec<NodeId>>> {
-        self.receivers.get(&(node, key.clone())).cloned()
+    /// Checks that a node releases the hint of a changed record only if the home has what the hint stood for.
+    fn stored(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+        applied: &Applied<'_>,
+    ) {
+        let Applied {
+            key, update, change, ..
+        } = *applied;
+        let id = |home: &NodeId| HintId {
+            holder: node,
+            home: *home,
+            key: key.clone(),
+        };
+        match update {
+            Update::Coordinate {
+                hint_home: Some(home),
+                ..
+            }
+            | Update::Merge {
+                hint_home: Some(home),
+                ..
+            }
+            | Update::AddHint { home } => {
+                self.hinted.insert(id(home), change.siblings.clone());
+            }
+            Update::Redirect { home, to } => {
+                if let Some(hinted) = self.hinted.remove(&id(home))
+                    && to.is_empty()
+                    && snapshot
+                        .homes_by_ring(key)
+                        .iter()
+                        .all(|homes| homes.contains(home))
+                {
+                    let removal = evidence.removal(snapshot, node, key, &hinted);
+                    Self::on_hint_deleted(snapshot, &evidence.losses, removal, *home, findings);
+                }
+            }
+            Update::DeleteHint { home, delivered, .. } if change.siblings.digest() == *delivered => {
+                self.hinted.remove(&id(home));
+            }
+            _ => {}
+        }
     }
 
+    /// Checks the records that a node takes along when it leaves, as if it had dropped them.
+    fn emitted(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+        output: &Output,
+    ) {
+        if !matches!(output, Output::Event(Event::MemberChanged { node: member, status: MemberStatus::Left }) if *member == node)
+        {
+            return;
+        }
+        let disk = snapshot.disk(node);
+        for key in disk.keys().filter(|key| evidence.is_of_workload(key)) {
+            if evidence.losses.is_lost_while_leaving(node, key) {
+                findings.skip(Skip::DataLost);
+                continue;
+            }
+            let removal = Removal {
+                node,
+                key,
+                state: disk.read(key),
+                requested_ns: snapshot.at_ns,
+            };
+            Self::on_handoff(
+                snapshot,
+                &evidence.losses,
+                removal,
+                &snapshot.homes_by_ring(key),
+                findings,
+            );
+        }
+    }
+}
+
+impl HandoffOracle {
     /// Called when a node drops a record because it is not one of its homes.
     pub fn on_handoff(
         snapshot: &ClusterSnapshot<'_>,
@@ -188,14 +253,20 @@ impl HandoffOracle {
         }
     }
 
+    /// Checks that a drop did not remove the last copy. If all `receivers` in one list have acknowledged the record and
+    /// then lost it to faults, those are to blame.
     pub fn check_last_copy(
-        &self,
         snapshot: &ClusterSnapshot<'_>,
-        losses: &Losses,
+        evidence: &Evidence,
         removal: Removal<'_>,
+        receivers: &[Vec<NodeId>],
         findings: &mut Findings,
     ) {
-        let Some(acked) = self.acked.get(removal.key) else {
+        let Some(acked) = evidence
+            .acked
+            .get(removal.key)
+            .filter(|_| !evidence.have_lost_record(removal, receivers))
+        else {
             return;
         };
 
@@ -207,7 +278,7 @@ impl HandoffOracle {
                 kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
             }
         }
-        if let Some(spent) = losses.spent.get(removal.key) {
+        if let Some(spent) = evidence.losses.spent.get(removal.key) {
             kept.join(spent);
         }
 

@@ -9,11 +9,14 @@
 use std::collections::BTreeMap;
 
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::{Digest, Siblings};
+use cartwheel_core::{Event, Key, Output};
 
 use crate::oracles::Findings;
+use crate::oracles::evidence::limits::has_room_for_hint;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::{found, number};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
@@ -102,6 +105,8 @@ impl DeliveryLimit {
 
 #[derive(Debug, Default)]
 pub struct HintOracle {
+    /// A random run checks no delay: it ends when nothing progresses, and `Converge` reports the hints that stay.
+    checks_delays: bool,
     limit: DeliveryLimit,
     pending: BTreeMap<HintId, PendingHint>,
     /// By holder and home. A pass can still be waiting for a page whose keys have shrunk since.
@@ -167,11 +172,61 @@ struct FoundHint {
     limit_ns: u64,
 }
 
+impl Subscriber for HintOracle {
+    fn emitted(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        node: NodeId,
+        output: &Output,
+    ) {
+        match output {
+            Output::Send {
+                to,
+                message: Message::Replica(ReplicaMessage::Write { key, siblings, .. }),
+            } if self.checks_delays => {
+                self.on_write_sent(snapshot, node, *to, key, siblings);
+            }
+            Output::Event(Event::HintRefused { home, key }) => {
+                findings.count(Invariant::HintLive, 1);
+                if has_room_for_hint(snapshot, node, *home) {
+                    let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+                    findings.add(Invariant::HintLive, facts, || {
+                        let at = seconds(snapshot.at_ns);
+                        format!("{node} refused a hint with {key} for {home} at {at}, although it had room")
+                    });
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn inspected(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        _: NodeId,
+    ) {
+        if self.checks_delays {
+            self.inspect(snapshot, findings);
+        }
+    }
+}
+
 impl HintOracle {
     pub fn new(limit: DeliveryLimit) -> Self {
         Self {
             limit,
             ..Self::default()
+        }
+    }
+
+    pub fn of(scenario: &ScenarioFile) -> Self {
+        Self {
+            checks_delays: !scenario.standstill,
+            ..Self::new(DeliveryLimit::of(scenario))
         }
     }
 

@@ -12,13 +12,15 @@
 use std::collections::BTreeMap;
 
 use cartwheel_check::{Exemption, ViolationKind, WriteId};
-use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{Ring, RingVersion};
+use cartwheel_core::{Answer, Event, Key, Output};
 
-use crate::oracles::Findings;
-use crate::oracles::evidence::NodeKnowledge;
+use crate::oracles::evidence::Evidence;
+use crate::oracles::evidence::limits::has_room_for_hint;
 use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::evidence::running_requests::PendingPut;
+use crate::oracles::facts::{Applied, Forgotten, Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
@@ -99,7 +101,7 @@ impl FinishedPut {
         &self,
         snapshot: &ClusterSnapshot<'_>,
         ring: &Ring,
-        known: &NodeKnowledge,
+        evidence: &Evidence,
     ) -> Option<NodeId> {
         let key = &self.put.key;
         let list = ring.preference_list(key.token(), snapshot.replicas(self.put.coordinator, key));
@@ -107,7 +109,7 @@ impl FinishedPut {
         let mut excused = None;
         for &home in list.homes() {
             let held = snapshot.disk(home).read(key);
-            let shown = known.reaped_tombstones.shown_by(snapshot.truth, key, held);
+            let shown = evidence.reaped_tombstones.shown_by(snapshot.truth, key, held);
             if snapshot.truth.is_among(self.put.write, &shown) {
                 continue;
             }
@@ -117,6 +119,101 @@ impl FinishedPut {
             excused.get_or_insert(home);
         }
         excused
+    }
+}
+
+impl Subscriber for HintsSufficeOracle {
+    /// Drops the puts of forgotten writes. No disk holds those, so a home that missed one is also missing the
+    /// later write that replaced it.
+    fn forgotten(&mut self, Scene { snapshot, .. }: Scene<'_>, _: &Forgotten<'_>) {
+        self.running.retain(|put| !snapshot.truth.is_forgotten(put.write));
+        self.finished
+            .retain(|finished| !snapshot.truth.is_forgotten(finished.put.write));
+    }
+
+    fn drained(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        ring: &Ring,
+    ) {
+        self.finish_puts(snapshot);
+        findings.count(Invariant::HintsSuffice, self.finished.len());
+
+        for finished in &self.finished {
+            let Some(home) = finished.lacking_home(snapshot, ring, evidence) else {
+                continue;
+            };
+            let AckedPut {
+                received_ns,
+                acknowledged_ns,
+                coordinator,
+                key,
+                write,
+                ..
+            } = &finished.put;
+
+            let mut sources = self.sources(&finished.put, ring, home).into_iter();
+            if finished.unhinted.contains(&home) {
+                findings.exempt(Exemption::HintRefused);
+            } else if finished.has_abandoned(home)
+                || sources.any(|node| evidence.losses.is_hit_since(*received_ns, node, key))
+            {
+                findings.exempt(Exemption::CopyLost);
+            } else {
+                let facts = found(ViolationKind::Diverged, home, snapshot.at_ns).write(*write);
+                findings.add_missing(
+                    Invariant::HintsSuffice,
+                    key,
+                    Missing::Write(*write),
+                    facts,
+                    || {
+                        let at = seconds(snapshot.at_ns);
+                        let since = seconds(*acknowledged_ns);
+                        format!(
+                            "at {at} no hint is left, and {home} lacks {write} of {key}, which \
+                         {coordinator} had acknowledged at {since}, and anything that has seen it"
+                        )
+                    },
+                );
+            }
+        }
+    }
+
+    fn emitted(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, output: &Output) {
+        if let Output::Event(Event::HintRefused { home, key }) = output
+            && !has_room_for_hint(snapshot, node, *home)
+        {
+            self.refused_hints
+                .entry(key.clone())
+                .or_default()
+                .insert(*home, snapshot.at_ns);
+        }
+    }
+
+    fn put_answered(
+        &mut self,
+        Scene { snapshot, .. }: Scene<'_>,
+        node: NodeId,
+        put: &PendingPut,
+        _: &Answer,
+    ) {
+        if let Some(write) = snapshot.truth.of_request(put.request) {
+            self.on_put_acknowledged(snapshot, node, put.at_ns, &put.key, write);
+        }
+    }
+
+    fn stored(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, applied: &Applied<'_>) {
+        self.on_stored(snapshot, node, applied.key);
+    }
+
+    fn event_ended(&mut self, Scene { snapshot, .. }: Scene<'_>) {
+        if !self.running.is_empty() {
+            self.finish_puts(snapshot);
+        }
     }
 }
 
@@ -153,20 +250,6 @@ impl HintsSufficeOracle {
             key: key.clone(),
             write,
         });
-    }
-
-    /// Drops the puts of forgotten writes. No disk holds those, so a home that missed one is also missing the
-    /// later write that replaced it.
-    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
-        self.running.retain(|put| keep(&put.write));
-        self.finished.retain(|finished| keep(&finished.put.write));
-    }
-
-    pub fn on_hint_refused(&mut self, at_ns: u64, home: NodeId, key: &Key) {
-        self.refused_hints
-            .entry(key.clone())
-            .or_default()
-            .insert(home, at_ns);
     }
 
     pub fn on_stored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
@@ -221,57 +304,6 @@ impl HintsSufficeOracle {
                 unhinted,
                 put,
             });
-        }
-    }
-
-    /// Checks all homes. Called when all nodes are up, no request is in flight, and no hint is left.
-    pub fn on_drained(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        ring: &Ring,
-        known: &NodeKnowledge,
-        findings: &mut Findings,
-    ) {
-        self.finish_puts(snapshot);
-        findings.count(Invariant::HintsSuffice, self.finished.len());
-
-        for finished in &self.finished {
-            let Some(home) = finished.lacking_home(snapshot, ring, known) else {
-                continue;
-            };
-            let AckedPut {
-                received_ns,
-                acknowledged_ns,
-                coordinator,
-                key,
-                write,
-                ..
-            } = &finished.put;
-
-            let mut sources = self.sources(&finished.put, ring, home).into_iter();
-            if finished.unhinted.contains(&home) {
-                findings.exempt(Exemption::HintRefused);
-            } else if finished.has_abandoned(home)
-                || sources.any(|node| known.losses.is_hit_since(*received_ns, node, key))
-            {
-                findings.exempt(Exemption::CopyLost);
-            } else {
-                let facts = found(ViolationKind::Diverged, home, snapshot.at_ns).write(*write);
-                findings.add_missing(
-                    Invariant::HintsSuffice,
-                    key,
-                    Missing::Write(*write),
-                    facts,
-                    || {
-                        let at = seconds(snapshot.at_ns);
-                        let since = seconds(*acknowledged_ns);
-                        format!(
-                            "at {at} no hint is left, and {home} lacks {write} of {key}, which \
-                         {coordinator} had acknowledged at {since}, and anything that has seen it"
-                        )
-                    },
-                );
-            }
         }
     }
 }

@@ -7,10 +7,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::version::{Digest, Siblings};
 
 use super::handoff::Removal;
 use crate::oracles::Findings;
+use crate::oracles::facts::{Applied, RemovalCause, Scene, Subscriber};
 use crate::scenario::Span;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
@@ -25,6 +27,25 @@ pub struct RetentionOracle {
     retention_ns: u64,
     /// The deleted states of each key, and when they were first stored.
     stored: BTreeMap<Key, VecDeque<(Digest, u64)>>,
+}
+
+impl Subscriber for RetentionOracle {
+    fn stored(&mut self, Scene { snapshot, .. }: Scene<'_>, _: NodeId, applied: &Applied<'_>) {
+        self.on_stored(snapshot.at_ns, applied.key, &applied.change.siblings);
+    }
+
+    fn removing(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        removal: Removal<'_>,
+        cause: RemovalCause<'_>,
+    ) {
+        if let RemovalCause::Reaping = cause {
+            self.on_reaped(snapshot, removal, findings);
+        }
+    }
 }
 
 impl RetentionOracle {
@@ -98,7 +119,7 @@ mod tests {
         let actual = scenario("3s");
         for (promised, is_found) in [("3s", false), ("6s", true)] {
             let mut simulator = Simulator::new(&actual, 1, Observers::default());
-            simulator.inform(|oracle, _| oracle.retention = RetentionOracle::new(&scenario(promised)));
+            simulator.inform(|oracle, _| oracle.checks.retention = RetentionOracle::new(&scenario(promised)));
             simulator.run();
             let violations = simulator.inform(|oracle, _| oracle.findings.violations(Invariant::HandoffSafe));
             assert_eq!(violations.count > 0, is_found);

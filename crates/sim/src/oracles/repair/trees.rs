@@ -1,16 +1,75 @@
 //! The `TreeTruth` invariant: each Merkle tree on a disk equals one rebuilt from the disk's records.
 
 use cartwheel_check::ViolationKind;
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::disk::Disk;
 
+#[derive(Debug, Default)]
+pub struct TreeOracle;
+
+impl Subscriber for TreeOracle {
+    fn crashed(&mut self, scene: Scene<'_>, node: NodeId) {
+        check_node(scene, node, "after it stopped");
+    }
+
+    fn disk_lost(&mut self, scene: Scene<'_>, node: NodeId) {
+        check_node(scene, node, "after the disk was wiped");
+    }
+
+    fn key_lost(&mut self, scene: Scene<'_>, node: NodeId, _: &Key) {
+        check_node(scene, node, "after a key was wiped");
+    }
+
+    fn inspected(&mut self, scene: Scene<'_>, in_turn: NodeId) {
+        check_node(scene, in_turn, "during a periodic check");
+    }
+
+    fn ended(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        _: &Ring,
+    ) {
+        for node in NodeIndex::all(snapshot.processes.len()) {
+            check(
+                snapshot.at_ns,
+                node,
+                "at the end",
+                snapshot.disk(node.id()),
+                findings,
+            );
+        }
+    }
+}
+
+fn check_node(
+    Scene {
+        snapshot, findings, ..
+    }: Scene<'_>,
+    node: NodeId,
+    what: &str,
+) {
+    check(
+        snapshot.at_ns,
+        NodeIndex::from_id(node),
+        what,
+        snapshot.disk(node),
+        findings,
+    );
+}
+
 /// Checks all Merkle trees of `node`. `what` describes the occasion, such as `after a crash`.
-pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
+fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
     findings.count(Invariant::TreeTruth, 1);
     for partition in disk.wrong_trees() {
         let facts = found(ViolationKind::Other, node.id(), at_ns);

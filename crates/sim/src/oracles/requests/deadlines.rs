@@ -8,13 +8,17 @@
 use std::time::Duration;
 
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::message::{ForwardMessage, LinkMessage, Message};
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::time::Instant;
+use cartwheel_core::{ClientOp, Input, Key, Output};
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
+use crate::util::index::NodeIndex;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -47,6 +51,97 @@ struct Transfer {
     reported_ns: u64,
     /// The deadline that the report grants, on the node's monotonic clock.
     deadline: Instant,
+}
+
+impl Subscriber for DeadlineOracle {
+    fn received(
+        &mut self,
+        Scene {
+            snapshot, evidence, ..
+        }: Scene<'_>,
+        node: NodeId,
+        input: &Input,
+    ) {
+        match input {
+            Input::Client(request)
+                if matches!(request.op, ClientOp::Put { .. } | ClientOp::Update { .. }) =>
+            {
+                let timeout = request
+                    .timeout
+                    .unwrap_or(snapshot.process(node).config.request_timeout);
+                self.on_request(snapshot, node, request.request, timeout);
+                if request.timeout.is_none() {
+                    self.allow_extension(snapshot.at_ns, node, request.request);
+                }
+            }
+            Input::Peer {
+                message:
+                    Message::Forward(
+                        ForwardMessage::Offer {
+                            request, time_left, ..
+                        }
+                        | ForwardMessage::Request {
+                            request, time_left, ..
+                        },
+                    ),
+                ..
+            } => {
+                self.on_request(snapshot, node, *request, *time_left);
+            }
+            Input::Peer {
+                message: Message::Link(LinkMessage::InTransit { ops }),
+                ..
+            } => {
+                for &op in ops {
+                    let of_replica = evidence
+                        .replica_requests
+                        .get(node, op)
+                        .map(|request| &request.key);
+                    if let Some(key) =
+                        of_replica.or_else(|| evidence.excuses.forwards.key_of(NodeIndex::from_id(node), op))
+                    {
+                        self.on_in_transit(snapshot, node, key);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn emitted(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        node: NodeId,
+        output: &Output,
+    ) {
+        match output {
+            Output::Storage(request)
+                if let StorageOp::Apply { key, update } = &request.op
+                    && let Some(write) = update.write() =>
+            {
+                self.on_begun(snapshot, node, write.request, key, Duration::ZERO, findings);
+            }
+            Output::Send {
+                message:
+                    Message::Forward(ForwardMessage::Offer {
+                        request,
+                        key,
+                        time_left,
+                        ..
+                    }),
+                ..
+            } if !time_left.is_zero() => {
+                self.on_begun(snapshot, node, *request, key, *time_left, findings);
+            }
+            _ => {}
+        }
+    }
+
+    fn inspected(&mut self, Scene { snapshot, .. }: Scene<'_>, _: NodeId) {
+        self.forget_old(snapshot.at_ns);
+    }
 }
 
 impl DeadlineOracle {

@@ -4,20 +4,69 @@
 //! it, or it was a tombstone that was reaped.
 
 use cartwheel_check::ViolationKind;
-use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Output};
 
 use crate::oracles::Findings;
-use crate::oracles::evidence::NodeKnowledge;
+use crate::oracles::evidence::Evidence;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::evidence::replica_requests::ReplicaRequest;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
 use crate::workload::Truth;
 use crate::workload::changes::has_seen;
 use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub struct DurableOracle;
+
+impl Subscriber for DurableOracle {
+    fn emitted(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+        output: &Output,
+    ) {
+        let Output::Send {
+            to,
+            message: Message::Replica(message),
+        } = output
+        else {
+            return;
+        };
+        if let ReplicaMessage::Held { mark, .. } = message {
+            check_mark(snapshot, node, mark.commits, findings);
+        }
+
+        if let Some(op) = message.acknowledges()
+            && let Some(ReplicaRequest {
+                at_ns,
+                key,
+                state: Some(state),
+                ..
+            }) = evidence.replica_requests.get(*to, op)
+            && evidence.is_of_workload(key)
+        {
+            let claim = Claim {
+                node,
+                key,
+                state,
+                since_ns: *at_ns,
+            };
+            let holds = claim.holds(snapshot, &evidence.losses) || claim.is_reaped(snapshot, evidence);
+            check_acknowledgement(snapshot.at_ns, *to, claim, holds, findings);
+        }
+    }
+}
 
 /// Returns whether `held` contains or supersedes every version of `state`. A version supersedes those in its
 /// causal history and in its data type's clock. Causal histories are pruned, so the ground truth counts too.
@@ -83,16 +132,18 @@ impl Claim<'_> {
         is_destroyed
     }
 
-    pub fn is_reaped(&self, snapshot: &ClusterSnapshot<'_>, known: &NodeKnowledge) -> bool {
-        known.losses.is_dropped_since(self.since_ns, self.node, self.key)
-            && known
+    pub fn is_reaped(&self, snapshot: &ClusterSnapshot<'_>, evidence: &Evidence) -> bool {
+        evidence
+            .losses
+            .is_dropped_since(self.since_ns, self.node, self.key)
+            && evidence
                 .reaped_tombstones
                 .are_optional(snapshot.truth, self.key, self.state)
     }
 }
 
 /// Checks that an acknowledgement reports all synced commits. Otherwise their loss would go unnoticed.
-pub fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, findings: &mut Findings) {
+fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, findings: &mut Findings) {
     let synced = snapshot.disk(node).log.known_synced();
     if commits < synced {
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
@@ -103,7 +154,7 @@ pub fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, fi
     }
 }
 
-pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bool, findings: &mut Findings) {
+fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bool, findings: &mut Findings) {
     findings.count(Invariant::DurableAck, 1);
     if holds {
         return;

@@ -5,12 +5,16 @@
 //! happen.
 
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::message::{Message, ReapMessage, ReplicaMessage};
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::{Input, Key, Output, Update};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
+use crate::oracles::facts::{Forgotten, Scene, Subscriber};
 use crate::oracles::findings::found;
+use crate::oracles::versions::dots::NodeStart;
 use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
@@ -39,12 +43,57 @@ struct Agreement {
     at_ns: u64,
 }
 
-impl FenceOracle {
-    /// Must be called first for each input.
-    pub fn on_input(&mut self) {
+impl Subscriber for FenceOracle {
+    /// Forgets all agreements, to bound memory in long runs.
+    fn forgotten(&mut self, _: Scene<'_>, _: &Forgotten<'_>) {
+        self.agreed.clear();
+    }
+
+    fn started(&mut self, _: Scene<'_>, _: NodeId, _: NodeStart) {
         self.barred_write = None;
     }
 
+    fn received(&mut self, _: Scene<'_>, node: NodeId, input: &Input) {
+        self.barred_write = None;
+        let Input::Peer { from, message } = input else {
+            return;
+        };
+        match message {
+            Message::Replica(ReplicaMessage::Write { key, fence, .. }) => self.on_write(node, key, *fence),
+            Message::Reap(ReapMessage::Ask { op, fence, .. }) => self.on_question(node, *from, *op, *fence),
+            _ => {}
+        }
+    }
+
+    fn emitted(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+        output: &Output,
+    ) {
+        match output {
+            Output::Storage(request)
+                if let StorageOp::Apply {
+                    key,
+                    update: Update::Merge { .. },
+                } = &request.op =>
+            {
+                self.on_merge(snapshot.at_ns, node, key, &evidence.losses, findings);
+            }
+            Output::Send {
+                to,
+                message: Message::Reap(ReapMessage::Agree { op, keys, .. }),
+            } => self.on_agreement(snapshot.at_ns, node, *to, *op, keys),
+            _ => {}
+        }
+    }
+}
+
+impl FenceOracle {
     pub fn on_question(&mut self, node: NodeId, from: NodeId, op: OpId, fence: u64) {
         self.questions.insert((node, from), (op, fence));
     }
@@ -86,11 +135,6 @@ impl FenceOracle {
                 agreed.fence
             )
         });
-    }
-
-    /// Forgets all agreements, to bound memory in long runs.
-    pub fn forget(&mut self) {
-        self.agreed.clear();
     }
 }
 

@@ -18,6 +18,7 @@
 //! The same holds for index entries, and for a page between its first and last entry.
 
 mod majority;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 
@@ -33,10 +34,10 @@ use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_core::{AdminOp, Key, Quorum};
 
 use self::majority::Majority;
-use super::recovery::RecoveryOracle;
 use crate::oracles::Findings;
+use crate::oracles::evidence::clocks::Clocks;
+use crate::oracles::evidence::recoveries::Recoveries;
 use crate::oracles::findings::found;
-use crate::oracles::versions::expiry::ExpiryOracle;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
@@ -136,12 +137,12 @@ impl ListingOracle {
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         ListingRequest { call, op }: &ListingRequest,
-        recovery: &RecoveryOracle,
+        recoveries: &Recoveries,
         findings: &mut Findings,
     ) {
         match op {
             ListingOp::Begin(listing) => {
-                let running = self.begin(snapshot, node, listing, recovery, findings);
+                let running = self.begin(snapshot, node, listing, recoveries, findings);
                 self.running.insert((node, *call), running);
             }
             ListingOp::Cancel => {
@@ -157,7 +158,7 @@ impl ListingOracle {
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         listing: &Listing,
-        recovery: &RecoveryOracle,
+        recoveries: &Recoveries,
         findings: &mut Findings,
     ) -> ActiveListing {
         let permitted = found_keys(snapshot, &listing.query);
@@ -167,7 +168,7 @@ impl ListingOracle {
         let required = undeleted.iter().filter(|key| {
             snapshot.homes(key).iter().all(|&home| {
                 durable.contains(home, key)
-                    || (self.can_recover(home, key) && recovery.lacks(snapshot, home, key))
+                    || (self.can_recover(home, key) && recoveries.lacks(snapshot, home, key))
             })
         });
         let hidden = permitted
@@ -217,7 +218,7 @@ impl ListingOracle {
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         reply: &ListingReply,
-        expiry: &ExpiryOracle,
+        clocks: &Clocks,
         findings: &mut Findings,
     ) {
         let Some(running) = self.running.get_mut(&(node, reply.call)) else {
@@ -243,12 +244,12 @@ impl ListingOracle {
             return;
         }
 
-        running.allow_for_expiry(snapshot, expiry, findings);
+        running.allow_for_expiry(snapshot, clocks, findings);
         running.check_partial_mark(snapshot, node, self.patience_ns, findings);
         running.allow_for_unasked_homes(snapshot, self.patience_ns, findings);
 
         findings.count(Invariant::ListingTruth, 1);
-        let terms = running.terms(self.application_indexer.unwrap_or(indexer), expiry, findings);
+        let terms = running.terms(self.application_indexer.unwrap_or(indexer), clocks, findings);
         running.check(&terms, |key, problem| {
             running.report(snapshot.at_ns, node, key, problem, findings);
         });
@@ -372,10 +373,6 @@ impl ListingOracle {
             .filter(move |((node, _), _)| *node == coordinator)
             .map(|(_, running)| running)
     }
-
-    pub fn on_crash(&mut self, node: NodeId) {
-        self.running.retain(|(other, _), _| *other != node);
-    }
 }
 
 impl ActiveListing {
@@ -436,23 +433,18 @@ impl ActiveListing {
     }
 
     /// Stops permitting the keys that had certainly expired, and requiring those that may have.
-    fn allow_for_expiry(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        expiry: &ExpiryOracle,
-        findings: &Findings,
-    ) {
+    fn allow_for_expiry(&mut self, snapshot: &ClusterSnapshot<'_>, clocks: &Clocks, findings: &Findings) {
         let Some(states) = &self.states else { return };
 
-        let earliest = expiry.earliest_wall(self.began_ns);
+        let earliest = clocks.earliest_wall(self.began_ns);
         let unexpired = states
             .iter()
             .filter(|(_, state)| state.expired(earliest).is_found());
         self.permitted = unexpired.map(|(key, _)| key.clone()).collect();
 
         for (key, state) in states {
-            let may_expire = state.next_expiry().is_due(expiry.latest_wall);
-            let state = state.expired(expiry.latest_wall);
+            let may_expire = state.next_expiry().is_due(clocks.latest_wall);
+            let state = state.expired(clocks.latest_wall);
             // The siblings that are left may be ones whose delete this copy has missed.
             let deletes_rest = |(_, other)| deletes(other, &state, policy_of(key, findings));
             let is_gone = !state.is_found() || (may_expire && snapshot.copies(key).any(deletes_rest));
@@ -465,7 +457,7 @@ impl ActiveListing {
     }
 
     /// Returns the terms of each key. Empty unless this is an index query.
-    fn terms(&self, indexer: Indexer, expiry: &ExpiryOracle, findings: &Findings) -> BTreeMap<Key, Terms> {
+    fn terms(&self, indexer: Indexer, clocks: &Clocks, findings: &Findings) -> BTreeMap<Key, Terms> {
         let mut all = BTreeMap::new();
         let Query::Index { field, span, .. } = &self.query else {
             return all;
@@ -481,7 +473,7 @@ impl ActiveListing {
 
         for (key, state) in self.states.iter().flatten() {
             let policy = policy_of(key, findings);
-            let certain = terms_of(&state.expired(expiry.latest_wall).visible(policy));
+            let certain = terms_of(&state.expired(clocks.latest_wall).visible(policy));
 
             let terms = all.entry(key.clone()).or_insert_with(|| Terms {
                 of_all_states: certain.clone(),
@@ -490,7 +482,7 @@ impl ActiveListing {
             terms.of_all_states.retain(|term| certain.contains(term));
             terms
                 .of_any_state
-                .extend(terms_of(&state.expired(expiry.earliest_wall(self.began_ns))));
+                .extend(terms_of(&state.expired(clocks.earliest_wall(self.began_ns))));
         }
         all
     }

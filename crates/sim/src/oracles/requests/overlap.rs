@@ -17,6 +17,7 @@
 
 mod rebuilds;
 mod rings;
+mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,8 +29,8 @@ use cartwheel_core::{Answer, Key};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::evidence::reaped_tombstones::ReapedTombstones;
 use crate::oracles::findings::found;
-use crate::oracles::versions::reaped_tombstones::ReapedTombstones;
 use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::{join, seconds};
@@ -240,16 +241,6 @@ impl OverlapOracle {
         self.is_contested
     }
 
-    pub fn on_disk_lost(&mut self, node: NodeId) {
-        self.forgotten.remove(&node);
-    }
-
-    pub fn on_disk_restored(&mut self, node: NodeId) {
-        if let Some(version) = self.adopted.get(&node) {
-            self.forgotten.insert(node, *version);
-        }
-    }
-
     /// Ends the exemptions for the writes to `key` that all its homes hold again, unless an in-flight get may
     /// already have missed them.
     fn end_exemptions(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key) {
@@ -291,15 +282,6 @@ impl OverlapOracle {
                 writes.forget_before(floor);
             }
         }
-    }
-
-    pub fn forget_puts(&mut self, is_old: impl Fn(RequestId) -> bool) {
-        self.puts.retain(|(_, request), _| !is_old(*request));
-    }
-
-    pub fn on_crash(&mut self, node: NodeId) {
-        self.gets.retain(|(other, _), _| *other != node);
-        self.puts.retain(|(other, _), _| *other != node);
     }
 }
 

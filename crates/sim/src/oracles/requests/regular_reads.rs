@@ -14,13 +14,14 @@
 use std::sync::Arc;
 
 use cartwheel_check::{ViolationKind, WriteId};
-use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::{Answer, Key};
+use cartwheel_core::id::{CallId, NodeId, RequestId};
+use cartwheel_core::{Answer, ClientOp, ClientRequest, Key};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::evidence::reaped_tombstones::ReapedTombstones;
+use crate::oracles::facts::{Acknowledgement, Forgotten, Reply, Scene, Subscriber};
 use crate::oracles::findings::found;
-use crate::oracles::versions::reaped_tombstones::ReapedTombstones;
 use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::{join, seconds};
@@ -47,6 +48,73 @@ struct PendingGet {
     key: Key,
     /// The writes that each home had acknowledged when the get started.
     acked: Vec<(NodeId, Arc<AckedWrites>)>,
+}
+
+impl Subscriber for RegularOracle {
+    fn crashed(&mut self, _: Scene<'_>, node: NodeId) {
+        self.gets.retain(|(other, _), _| *other != node);
+    }
+
+    fn disk_lost(&mut self, _: Scene<'_>, node: NodeId) {
+        self.on_copy_lost(node, None);
+    }
+
+    fn key_lost(&mut self, _: Scene<'_>, node: NodeId, key: &Key) {
+        self.on_copy_lost(node, Some(key));
+    }
+
+    fn handed_over(&mut self, _: Scene<'_>, node: NodeId, key: &Key) {
+        self.on_copy_lost(node, Some(key));
+    }
+
+    fn requested(
+        &mut self,
+        Scene { snapshot, .. }: Scene<'_>,
+        node: NodeId,
+        _: RequestId,
+        request: &ClientRequest,
+    ) {
+        if let ClientOp::Get(_) = request.op {
+            self.on_get(snapshot.at_ns, node, request.call, &request.key);
+        }
+    }
+
+    fn write_acknowledged(
+        &mut self,
+        Scene { snapshot, .. }: Scene<'_>,
+        _: NodeId,
+        acknowledged: &Acknowledgement<'_>,
+    ) {
+        self.on_put_acknowledged(snapshot, acknowledged.key, acknowledged.write, acknowledged.by);
+    }
+
+    fn replied(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+        reply: &Reply<'_>,
+    ) {
+        let answer = reply.answer_of_voters(&evidence.losses);
+        self.on_get_response(
+            snapshot,
+            (node, reply.call),
+            answer.as_deref(),
+            &evidence.reaped_tombstones,
+            findings,
+        );
+    }
+
+    fn forgotten(&mut self, _: Scene<'_>, old: &Forgotten<'_>) {
+        for &(key, floor) in &old.floors {
+            for (_, acked) in self.acked.get_mut(key).into_iter().flatten() {
+                Arc::make_mut(acked).writes.forget_before(floor);
+            }
+        }
+    }
 }
 
 impl RegularOracle {
@@ -148,16 +216,6 @@ impl RegularOracle {
                 forget(&mut get.acked);
             }
         });
-    }
-
-    pub fn forget_before(&mut self, key: &Key, floor: usize) {
-        for (_, acked) in self.acked.get_mut(key).into_iter().flatten() {
-            Arc::make_mut(acked).writes.forget_before(floor);
-        }
-    }
-
-    pub fn on_crash(&mut self, node: NodeId) {
-        self.gets.retain(|(other, _), _| *other != node);
     }
 }
 

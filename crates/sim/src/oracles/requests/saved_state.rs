@@ -14,6 +14,7 @@ use cartwheel_core::ring::RingVersion;
 use cartwheel_core::{AdminOp, AdminReply, Input, Output};
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
@@ -33,8 +34,8 @@ pub struct SavedStateOracle {
     results: BTreeMap<(NodeId, CallId), Cluster>,
 }
 
-impl SavedStateOracle {
-    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
+impl Subscriber for SavedStateOracle {
+    fn received(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, input: &Input) {
         self.note_result(snapshot, node);
         if let Input::Admin(request) = input
             && !matches!(request.op, AdminOp::Plan | AdminOp::ForceStart)
@@ -44,46 +45,18 @@ impl SavedStateOracle {
         }
     }
 
-    fn note_result(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        if let Some(call) = NodeIndex::from_id(node).entry_in(&mut self.latest_calls).take()
-            && let Some(status) = snapshot.status(node)
-        {
-            self.results.insert((node, call), status.cluster().clone());
-        }
-    }
-
-    pub fn on_admin_reply(
+    fn emitted(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
-        reply: &AdminReply,
-        findings: &mut Findings,
-    ) {
-        self.note_result(snapshot, node);
-        let result = self.results.remove(&(node, reply.call));
-        let Some(result) = result.filter(|_| reply.result.is_ok()) else {
-            return;
-        };
-
-        let saved = snapshot.disk(node).cluster.as_deref();
-        if !saved.is_some_and(|saved| has_operator_changes(saved, &result)) {
-            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
-            findings.add(Invariant::DurableAck, facts, || {
-                let at = seconds(snapshot.at_ns);
-                format!("{node} acknowledged a change to an operator at {at}, before it had saved that")
-            });
-        }
-    }
-
-    pub fn on_output(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
         node: NodeId,
         output: &Output,
-        findings: &mut Findings,
     ) {
-        let Output::Send { to, message } = output else {
-            return;
+        let (to, message) = match output {
+            Output::Send { to, message } => (to, message),
+            Output::AdminReply(reply) => return self.on_admin_reply(snapshot, node, reply, findings),
+            _ => return,
         };
 
         let claim = match message {
@@ -106,6 +79,39 @@ impl SavedStateOracle {
             let at = seconds(snapshot.at_ns);
             format!("{node} {claim} to {to} at {at}, before it had saved that")
         });
+    }
+}
+
+impl SavedStateOracle {
+    fn note_result(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if let Some(call) = NodeIndex::from_id(node).entry_in(&mut self.latest_calls).take()
+            && let Some(status) = snapshot.status(node)
+        {
+            self.results.insert((node, call), status.cluster().clone());
+        }
+    }
+
+    fn on_admin_reply(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        reply: &AdminReply,
+        findings: &mut Findings,
+    ) {
+        self.note_result(snapshot, node);
+        let result = self.results.remove(&(node, reply.call));
+        let Some(result) = result.filter(|_| reply.result.is_ok()) else {
+            return;
+        };
+
+        let saved = snapshot.disk(node).cluster.as_deref();
+        if !saved.is_some_and(|saved| has_operator_changes(saved, &result)) {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+            findings.add(Invariant::DurableAck, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!("{node} acknowledged a change to an operator at {at}, before it had saved that")
+            });
+        }
     }
 
     /// Describes the agreement if `node` has not saved the fence of the `leader`'s round.

@@ -6,8 +6,10 @@ use std::time::Duration;
 use cartwheel_check::ViolationKind;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::time::Instant;
+use cartwheel_core::{ClientRequest, Input};
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Reply, Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
@@ -19,6 +21,43 @@ const ROUNDING: Duration = Duration::from_micros(1);
 pub struct TimeoutOracle {
     /// The deadline of each unanswered request, on its node's monotonic clock.
     deadlines: BTreeMap<(NodeId, CallId), Instant>,
+}
+
+impl Subscriber for TimeoutOracle {
+    fn crashed(&mut self, _: Scene<'_>, node: NodeId) {
+        self.deadlines.retain(|(other, _), _| *other != node);
+    }
+
+    fn received(&mut self, Scene { snapshot, .. }: Scene<'_>, node: NodeId, input: &Input) {
+        if let Input::Client(ClientRequest {
+            call,
+            timeout: Some(timeout),
+            ..
+        }) = input
+        {
+            self.on_request(node, *call, snapshot.monotonic_time(node) + *timeout);
+        }
+    }
+
+    fn replied(
+        &mut self,
+        Scene {
+            snapshot, findings, ..
+        }: Scene<'_>,
+        node: NodeId,
+        reply: &Reply<'_>,
+    ) {
+        let at_ns = snapshot.at_ns;
+        let up_since_ns = snapshot.process(node).up_since(at_ns).unwrap_or(at_ns);
+        let running = Duration::from_nanos(at_ns - up_since_ns);
+        self.on_response(
+            at_ns,
+            (node, reply.call),
+            snapshot.monotonic_time(node),
+            running,
+            findings,
+        );
+    }
 }
 
 impl TimeoutOracle {
@@ -51,10 +90,6 @@ impl TimeoutOracle {
                 },
             );
         }
-    }
-
-    pub fn on_crash(&mut self, node: NodeId) {
-        self.deadlines.retain(|(other, _), _| *other != node);
     }
 }
 

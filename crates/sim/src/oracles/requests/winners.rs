@@ -5,17 +5,15 @@
 
 use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Value};
-use cartwheel_core::{Answer, ClientOp, ClientRequest, Condition, Key};
+use cartwheel_core::{ClientOp, ClientRequest, Condition, Key};
 
-use crate::oracles::evidence::losses::Losses;
+use crate::oracles::facts::{Reply, Scene, Subscriber};
 use crate::oracles::findings::found;
-use crate::oracles::{Findings, requested_needs};
+use crate::oracles::requested_needs;
 use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
-use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// How many of a key's latest winners a new one is compared with.
 const WINNERS_MAX: usize = 16;
@@ -37,10 +35,10 @@ struct Contender {
     expiry: Option<Expiry>,
 }
 
-impl WinnerOracle {
-    pub fn on_request(
+impl Subscriber for WinnerOracle {
+    fn requested(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
+        Scene { snapshot, .. }: Scene<'_>,
         node: NodeId,
         id: RequestId,
         request: &ClientRequest,
@@ -80,16 +78,18 @@ impl WinnerOracle {
             .insert((node, request.call), (request.key.clone(), contender));
     }
 
-    /// `latest_wall` is the latest time that any node has had reason to assume.
-    pub fn on_reply(
+    fn replied(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        (node, call): (NodeId, CallId),
-        answer: Option<&Answer>,
-        (losses, latest_wall): (&Losses, WallTime),
-        findings: &mut Findings,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+        reply: &Reply<'_>,
     ) {
-        let (Some((key, mut new)), Some(answer)) = (self.pending.remove(&(node, call)), answer) else {
+        let (Some((key, mut new)), Some(answer)) = (self.pending.remove(&(node, reply.call)), reply.answer())
+        else {
             return;
         };
         let own = answer
@@ -102,7 +102,7 @@ impl WinnerOracle {
 
         let keeps_one_value = findings.one_value.contains(&key);
         let is_current = |winner: &Contender| {
-            winner.expiry.is_some_and(|expiry| !expiry.is_due(latest_wall))
+            winner.expiry.is_some_and(|expiry| !expiry.is_due(evidence.clocks.latest_wall))
                 && !snapshot.truth.is_seen_by_a_writer(winner.write)
                 && snapshot.truth.key_of(winner.write).is_some()
                 // There, a write also replaces what its client has not seen.
@@ -118,6 +118,7 @@ impl WinnerOracle {
             let since_ns = old.began_ns.min(new.began_ns);
             let nodes = snapshot.processes.iter().map(|process| process.config.node);
             // A disk that was restored before both writes can still have an old ring.
+            let losses = &evidence.losses;
             let is_lost = |node: &NodeId| {
                 losses.is_hit_since(since_ns, *node, &key) || losses.disk_lost_ns(*node).is_some()
             };

@@ -16,16 +16,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_check::{Exemption, Violation, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::datatype::MergedValue;
-use cartwheel_core::id::RequestId;
-use cartwheel_core::replica::Write;
+use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::{Dot, RECEIPTS_MAX, RETRIES_MIN, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Dot, Siblings, Value, Version, VersionVector};
 use cartwheel_spec::{History, Wrong};
 
 use self::history::{Execution, HistoryBuilder};
 use self::lineage::Lineage;
 use super::merged;
 use crate::oracles::Findings;
+use crate::oracles::evidence::destroyed_writes::HitKeys;
+use crate::oracles::facts::{Forgotten, NewDot, Scene, Subscriber};
+use crate::oracles::updates::coordinator_time;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
 use crate::util::index::KeyIndex;
@@ -38,15 +41,13 @@ pub struct DataTypeOracle {
     executions: BTreeMap<RequestId, Vec<Execution>>,
     executed: usize,
     /// An empty history with the scenario's limits.
-    pub settings: History,
+    settings: History,
     /// Whether all homes of a key must hold the same value at the end.
     converges: bool,
-    /// Whether this is an application run. Its updates are in the change logs.
-    pub is_of_application: bool,
     /// The updates whose last copy a fault destroyed.
     pub destroyed: BTreeSet<RequestId>,
     /// `None` if nothing expires in this scenario.
-    pub lineage: Option<Lineage>,
+    lineage: Option<Lineage>,
     /// The updates that may have expired. Filled in at the end of the run.
     pub expired: BTreeSet<RequestId>,
     /// The increments that the specification allows to count again, listed once per extra count. Filled in at
@@ -56,19 +57,62 @@ pub struct DataTypeOracle {
     revived: VersionVector,
 }
 
+impl Subscriber for DataTypeOracle {
+    fn dot_issued(&mut self, _: Scene<'_>, new: &NewDot<'_>) {
+        let NewDot {
+            issued,
+            write,
+            before,
+            stored,
+            ..
+        } = *new;
+        if let (WriteContent::Changed(_), Some(version)) = (&write.value, stored) {
+            self.on_dot_issued(issued.request, write, before, version);
+            if let Some(lineage) = &mut self.lineage {
+                lineage.on_version(before, version, coordinator_time(write));
+            }
+        }
+    }
+
+    fn copies_lost(&mut self, Scene { snapshot, .. }: Scene<'_>, hit: &HitKeys) {
+        self.on_copies_lost(snapshot, |key| hit.contains(key));
+    }
+
+    fn stale_record_kept(&mut self, scene: Scene<'_>, node: NodeId, key: &Key) {
+        for version in scene.evidence.unknown_versions(scene.snapshot, node, key) {
+            self.on_old_version_kept(version);
+        }
+    }
+
+    fn forgotten(&mut self, scene: Scene<'_>, old: &Forgotten<'_>) {
+        self.executions
+            .retain(|request, _| !old.changes.contains(request));
+        scene.findings.count(Invariant::Merged, old.changes.len());
+    }
+
+    fn ended(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        ring: &Ring,
+    ) {
+        // The change logs have an application's updates.
+        if !evidence.is_of_application {
+            self.finish(snapshot, ring, findings);
+        }
+    }
+}
+
 impl DataTypeOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
         let lineage = scenario.expiry.as_ref().map(|_| Lineage::default());
-        let limits = scenario.cluster.record_limits();
-        let mut settings = History::default();
-        settings.names_remembered = limits.request_ids_max;
-        settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);
-        settings.receipts_remembered = RECEIPTS_MAX;
-
         Self {
             converges: scenario.cluster.converges(),
             lineage,
-            settings,
+            settings: history::settings(scenario),
             ..Self::default()
         }
     }
@@ -185,11 +229,7 @@ impl DataTypeOracle {
     }
 
     pub fn finish(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
-        let changes = if self.is_of_application {
-            &[]
-        } else {
-            snapshot.truth.changes()
-        };
+        let changes = snapshot.truth.changes();
         let keys: BTreeMap<KeyIndex, &Key> = changes.iter().map(|(change, key)| (change.key, key)).collect();
         findings.count(Invariant::Merged, changes.len());
 

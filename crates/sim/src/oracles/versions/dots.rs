@@ -10,10 +10,12 @@ use std::collections::BTreeMap;
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
 use cartwheel_core::flaw::Flaw;
-use cartwheel_core::id::{RequestId, StoreId};
+use cartwheel_core::id::{NodeId, RequestId, StoreId};
+use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Actor, Dot, first_lane};
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Forgotten, NewDot, Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
@@ -63,6 +65,24 @@ pub struct DotOracle {
     ignores_owners: bool,
 }
 
+impl Subscriber for DotOracle {
+    /// Forgets old dots. If one is issued again, the counter check still catches it.
+    fn forgotten(&mut self, _: Scene<'_>, Forgotten { is_old, .. }: &Forgotten<'_>) {
+        self.issued.retain(|_, (request, _)| !is_old(*request));
+    }
+
+    fn started(&mut self, _: Scene<'_>, node: NodeId, start: NodeStart) {
+        self.on_start(NodeIndex::from_id(node), start);
+    }
+
+    fn dot_issued(&mut self, scene: Scene<'_>, NewDot { issued, write, .. }: &NewDot<'_>) {
+        // An assignment raises the counter to its timestamp.
+        let may_skip =
+            matches!(write.value, WriteContent::Changed(_)) && issued.dot.counter == write.written_at.0;
+        self.on_dot_issued(*issued, may_skip, scene.findings);
+    }
+}
+
 impl DotOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
@@ -76,11 +96,6 @@ impl DotOracle {
 
     pub fn on_start(&mut self, node: NodeIndex, start: NodeStart) {
         self.starts.insert(node, start);
-    }
-
-    /// Forgets old dots. If one is issued again, the counter check still catches it.
-    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool) {
-        self.issued.retain(|_, (request, _)| !is_old(*request));
     }
 
     /// Checks a new dot. `may_skip` is set if its counter is the time of an assignment.

@@ -8,28 +8,24 @@
 //! For example, a put arrives at second 10 with 5 seconds to live. If the time that some node derives from
 //! its readings may be a second ahead of the coordinator's, the value may expire from second 14 on.
 
-mod clock_errors;
-mod requested_ttls;
+mod subscriptions;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::message::Message;
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
-use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key, Output, Update};
+use cartwheel_core::{ClientOp, ClientRequest, Key, Output};
 
-use self::clock_errors::{ClockErrors, Leads};
-use self::requested_ttls::RequestedTtls;
 use crate::oracles::Findings;
+use crate::oracles::evidence::clocks::Clocks;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
-use crate::util::index::NodeIndex;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -38,25 +34,11 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct ExpiryOracle {
-    /// The time to live of the scenario's bucket, in seconds. `None` disables the oracle, because nothing can
-    /// expire. An application run sets this to `Some(0)` when the first time to live is requested.
+    /// The time to live of the scenario's bucket, in seconds.
     bucket_ttl: Option<u32>,
-    /// Present only in application runs.
-    requested_ttls: Option<RequestedTtls>,
-    /// Bounds on the clock error of all writes so far. The next two fields are the same for listings and
-    /// tombstones.
-    of_writes: Option<Leads>,
-    of_listings: Option<Leads>,
-    of_tombstones: Option<Leads>,
-    /// Bounds on the clock error of the current step's responses.
-    of_responses: Option<Leads>,
-    /// The latest time that any node had reason to assume.
-    pub latest_wall: WallTime,
     lifetimes: Lookup<TrackedWrite, Lifetime>,
     /// For each data type update, a time that its coordinator knew had passed when it started.
     changes: Lookup<(NodeId, RequestId), WallTime>,
-    /// Until when each node has a put whose timeout is too short to wait for all clock readings.
-    hurried_until_ns: BTreeMap<NodeId, u64>,
     /// The writes that a disk or a response has shown as expired.
     pub expired: BTreeSet<WriteId>,
     pub expired_count: u64,
@@ -139,15 +121,6 @@ impl Lifetime {
     }
 }
 
-/// Returns the maximum by which a time within `ahead` can lead one within `behind`.
-fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
-    let gap_us = behind
-        .zip(ahead)
-        .map_or(0, |(behind, ahead)| ahead.most - behind.least);
-    // Wall clocks truncate to microseconds.
-    (u64::try_from(gap_us).unwrap_or(0) + 1) * 1_000
-}
-
 /// Returns an update from `before` that `version` contains, although the data type had expired by the time
 /// `passed`.
 fn revived_change(before: &Siblings, version: &Version, passed: WallTime) -> Option<Dot> {
@@ -178,125 +151,11 @@ fn is_extended_by_sibling(version: &Version, state: &Siblings) -> bool {
             .any(|other| is_data_type(other) && other.expiry > version.expiry)
 }
 
-fn is_gossip(output: &Output) -> bool {
-    matches!(
-        output,
-        Output::Send {
-            message: Message::Swim(_) | Message::Membership(_),
-            ..
-        }
-    )
-}
-
-/// Returns whether `output` looks for expired values to delete, or deletes those of a key.
-fn deletes_expired(output: &Output) -> bool {
-    let Output::Storage(request) = output else {
-        return false;
-    };
-    match request.op {
-        StorageOp::ScanExpired { now, .. }
-        | StorageOp::Apply {
-            update: Update::Expire { now, .. },
-            ..
-        } => now > WallTime(0),
-        _ => false,
-    }
-}
-
-fn wall_time(at_ns: u64, lead_us: i64) -> WallTime {
-    WallTime((at_ns / 1_000).saturating_add_signed(lead_us))
-}
-
 impl ExpiryOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
             bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl),
             ..Self::default()
-        }
-    }
-
-    /// Switches to application mode. The checks are expensive, so they start only with the first time to
-    /// live.
-    pub fn serve_application(&mut self) {
-        self.bucket_ttl = None;
-        self.requested_ttls = Some(RequestedTtls::default());
-    }
-
-    pub fn on_admin_request(&mut self, op: &AdminOp) {
-        let Some(requested) = &mut self.requested_ttls else {
-            return;
-        };
-        let ttl = requested.add(op);
-        if ttl > Some(0) {
-            self.bucket_ttl = Some(0);
-        }
-    }
-
-    fn tracked_write(&self, write: Option<WriteId>, request: RequestId) -> Option<TrackedWrite> {
-        match write {
-            Some(write) => Some(TrackedWrite::Put(write)),
-            None if self.requested_ttls.is_some() => Some(TrackedWrite::Change(request)),
-            None => None,
-        }
-    }
-
-    /// Widens the bounds on the clock errors by those of `node`. Called after it has handled an input, before
-    /// its outputs are executed.
-    pub fn on_step(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeIndex,
-        outputs: &[Output],
-        findings: &mut Findings,
-    ) {
-        if self.bucket_ttl.is_none() || outputs.iter().all(is_gossip) {
-            return;
-        }
-        let process = &snapshot.processes[node.position()];
-        let at_ns = snapshot.at_ns;
-        let Some(status) = process.status() else {
-            return;
-        };
-        let Some(errors) = ClockErrors::of(process, at_ns) else {
-            return;
-        };
-
-        // After starting, a node must give its peers time to answer.
-        let now = process.clock.read(at_ns);
-        let started = process.clock.read(process.started_ns);
-        let has_waited = now.monotonic >= started.monotonic + process.config.replica_timeout;
-        self.of_responses = (errors.has_majority || has_waited).then_some(errors.of_reads);
-        if errors.has_majority {
-            errors.of_reads.add_to(&mut self.of_tombstones);
-            self.note_time(at_ns, errors.of_reads);
-        } else if outputs.iter().any(deletes_expired) {
-            let facts = found(ViolationKind::WrongExpiry, status.node(), at_ns);
-            findings.add(Invariant::Expires, facts, || {
-                let at = seconds(at_ns);
-                format!(
-                    "{node} began to delete expired values at {at}, without having read most members' clocks"
-                )
-            });
-        }
-
-        let passed = if errors.has_majority && !status.awaits_clocks(now) {
-            wall_time(at_ns, errors.of_reads.least)
-        } else {
-            WallTime(0)
-        };
-        self.note_changes(status.node(), outputs, passed);
-
-        // A node's clock error affects writes and listings only while the node can start them.
-        let is_serving = status.serves() || process.takes_part(at_ns);
-        let is_hurried = self
-            .hurried_until_ns
-            .get(&status.node())
-            .is_some_and(|&until| at_ns <= until);
-        let may_begin = !status.awaits_clocks(now) || (is_hurried && errors.has_majority);
-        if self.of_responses.is_some() && is_serving && may_begin {
-            errors.of_reads.add_to(&mut self.of_listings);
-            errors.of_writes.add_to(&mut self.of_writes);
-            self.note_time(at_ns, errors.of_writes);
         }
     }
 
@@ -338,16 +197,13 @@ impl ExpiryOracle {
         }
     }
 
-    fn note_time(&mut self, at_ns: u64, leads: Leads) {
-        self.latest_wall = self.latest_wall.max(wall_time(at_ns, leads.most));
-    }
-
-    /// Returns the earliest time that a listing may have used since `since_ns`.
-    pub fn earliest_wall(&self, since_ns: u64) -> WallTime {
-        wall_time(since_ns, self.of_listings.map_or(0, |leads| leads.least))
-    }
-
-    pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
+    fn on_request(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        clocks: &Clocks,
+        node: NodeId,
+        request: &ClientRequest,
+    ) {
         let options = match &request.op {
             ClientOp::Put {
                 value: Value::Data(_),
@@ -355,24 +211,23 @@ impl ExpiryOracle {
                 ..
             }
             | ClientOp::Update { options, .. } => options,
-            ClientOp::Touch(options) => return self.on_touch(&request.key, options.ttl),
+            ClientOp::Touch(options) => return self.on_touch(clocks, &request.key, options.ttl),
             _ => return,
         };
-        let ttl = match (&self.requested_ttls, self.bucket_ttl) {
+        let ttl = match (&clocks.requested_ttls, self.bucket_ttl) {
             (Some(_), _) => options.ttl,
             (None, Some(bucket_ttl)) => options.ttl.or(Some(bucket_ttl)),
             (None, None) => return,
         };
-        if (ttl > Some(0) || options.expires_at.is_some()) && self.bucket_ttl.is_none() {
-            self.bucket_ttl = Some(0);
-        }
 
-        let Some(write) = self.tracked_write(snapshot.truth.of_request(request.request), request.request)
-        else {
+        let Some(write) = tracked_write(
+            clocks,
+            snapshot.truth.of_request(request.request),
+            request.request,
+        ) else {
             return;
         };
         let began_ns = snapshot.at_ns;
-        self.note_if_hurried(snapshot, node, request);
 
         // A request that has to wait uses the bucket properties of a later moment.
         let now = snapshot.process(node).clock.read(began_ns);
@@ -388,9 +243,7 @@ impl ExpiryOracle {
             ..Lifetime::default()
         });
         if let Some(expiry) = options.expires_at {
-            let arrival = self
-                .of_writes
-                .map_or(now.wall, |leads| wall_time(began_ns, leads.least));
+            let arrival = clocks.earliest_write(began_ns).unwrap_or(now.wall);
             lifetime.allow_until(expiry.0, arrival);
             return;
         }
@@ -401,8 +254,8 @@ impl ExpiryOracle {
         }
     }
 
-    fn on_touch(&mut self, key: &Key, ttl: Option<u32>) {
-        let of_bucket = self
+    fn on_touch(&mut self, clocks: &Clocks, key: &Key, ttl: Option<u32>) {
+        let of_bucket = clocks
             .requested_ttls
             .as_ref()
             .and_then(|requested| requested.of(key).max());
@@ -412,12 +265,18 @@ impl ExpiryOracle {
     }
 
     /// Lets the versions of `key` live as long as a touch may have asked for.
-    fn follow_touches(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, state: &Siblings) {
+    fn follow_touches(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        clocks: &Clocks,
+        key: &Key,
+        state: &Siblings,
+    ) {
         let Some(&longest_ns) = self.touches.get(key) else {
             return;
         };
         for version in state.versions() {
-            let write = self.tracked_write(snapshot.truth.of_version(version), version.request);
+            let write = tracked_write(clocks, snapshot.truth.of_version(version), version.request);
             if let Some(lifetime) = write.and_then(|write| self.lifetimes.get_mut(&write))
                 && Some(version.expiry) > lifetime.renewed_to
             {
@@ -453,9 +312,10 @@ impl ExpiryOracle {
     }
 
     /// Checks that the value `version`, which has a later expiry than its put named, has that of one in `before`.
-    pub fn on_inherited(
+    fn on_inherited(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
+        clocks: &Clocks,
         key: &Key,
         before: &Siblings,
         version: &Version,
@@ -472,7 +332,7 @@ impl ExpiryOracle {
                 || format!("a put of {key} has neither its own expiry nor that of a value that it replaces"),
             );
         };
-        let write_of = |held: &Version| self.tracked_write(snapshot.truth.of_version(held), held.request);
+        let write_of = |held: &Version| tracked_write(clocks, snapshot.truth.of_version(held), held.request);
         if let Some((from, to)) = write_of(source).zip(write_of(version)) {
             self.inherit(from, to);
         }
@@ -488,39 +348,16 @@ impl ExpiryOracle {
         }
     }
 
-    fn note_if_hurried(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
-        let began_ns = snapshot.at_ns;
-        let process = snapshot.process(node);
-        let timeout = request.timeout.unwrap_or(process.config.request_timeout);
-
-        // Once it has read a majority of the clocks, a node spends at most a quarter of the timeout waiting
-        // for the others. Waiting for the node to start counts against the same timeout.
-        if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {
-            let until_ns = self.hurried_until_ns.entry(node).or_default();
-            *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
-        }
-    }
-
-    /// Called when a coordinator updates a data type, after dropping what has expired at `now`.
-    pub fn on_change(&self, key: &Key, before: &Siblings, now: WallTime, findings: &mut Findings) {
-        if before.next_expiry().is_due(now) && !before.next_expiry().is_due(self.latest_wall) {
-            findings.add(
-                Invariant::Expires,
-                Violation::of(ViolationKind::Other).key(key),
-                || format!("a change emptied {key} before it had expired"),
-            );
-        }
-    }
-
-    pub fn on_dot_issued(
+    fn on_dot_issued(
         &mut self,
+        clocks: &Clocks,
         at_ns: u64,
         key: &Key,
         id: Option<WriteId>,
         write: &Write,
         findings: &mut Findings,
     ) {
-        let Some(id) = self.tracked_write(id, write.request) else {
+        let Some(id) = tracked_write(clocks, id, write.request) else {
             return;
         };
         let Some(lifetime) = self.lifetimes.get_mut(&id) else {
@@ -529,7 +366,7 @@ impl ExpiryOracle {
         lifetime.stored_ns = at_ns;
 
         if lifetime.follows_bucket
-            && let Some(requested) = &self.requested_ttls
+            && let Some(requested) = &clocks.requested_ttls
         {
             for ttl in requested.of(key) {
                 lifetime.allow(ttl);
@@ -547,16 +384,16 @@ impl ExpiryOracle {
     pub fn on_update(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
+        clocks: &Clocks,
         node: NodeId,
         key: &Key,
-        before: &Siblings,
-        after: &Siblings,
+        (before, after): (&Siblings, &Siblings),
         findings: &mut Findings,
     ) {
-        if self.bucket_ttl.is_none() {
+        if !clocks.can_expire {
             return;
         }
-        self.follow_touches(snapshot, key, after);
+        self.follow_touches(snapshot, clocks, key, after);
         // A touch that this node has missed may have come in time on others.
         let is_touched = self.touches.get(key).is_some();
         let had_expired = |version: &Version| {
@@ -567,8 +404,8 @@ impl ExpiryOracle {
 
         for version in after.versions() {
             if version.has_expired() {
-                let early_ns = gap_ns(self.of_writes, self.of_tombstones);
-                self.check_expired(snapshot, node, version, early_ns, findings);
+                let early_ns = clocks.early_on_disk_ns();
+                self.check_expired(snapshot, clocks, node, version, early_ns, findings);
             } else if had_expired(version) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
                 findings.add(Invariant::Expires, facts, || {
@@ -580,24 +417,24 @@ impl ExpiryOracle {
         }
     }
 
-    pub fn on_response(
+    fn on_response(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
+        clocks: &Clocks,
         node: NodeId,
         state: &Siblings,
         findings: &mut Findings,
     ) {
-        if self.bucket_ttl.is_none() {
+        if !clocks.can_expire {
             return;
         }
 
         for version in state.versions() {
             if version.has_expired() {
-                let early_ns =
-                    gap_ns(self.of_writes, self.of_tombstones).max(gap_ns(self.of_writes, self.of_responses));
-                self.check_expired(snapshot, node, version, early_ns, findings);
+                let early_ns = clocks.early_in_response_ns();
+                self.check_expired(snapshot, clocks, node, version, early_ns, findings);
             } else if version.expiry != Expiry::NEVER && !is_extended_by_sibling(version, state) {
-                self.check_unexpired(snapshot, node, version, findings);
+                self.check_unexpired(snapshot, clocks, node, version, findings);
             }
         }
     }
@@ -606,18 +443,19 @@ impl ExpiryOracle {
     fn check_unexpired(
         &self,
         snapshot: &ClusterSnapshot<'_>,
+        clocks: &Clocks,
         node: NodeId,
         version: &Version,
         findings: &mut Findings,
     ) {
-        let Some(write) = self.tracked_write(snapshot.truth.of_version(version), version.request) else {
+        let Some(write) = tracked_write(clocks, snapshot.truth.of_version(version), version.request) else {
             return;
         };
         let Some(lifetime) = self.lifetimes.get(&write) else {
             return;
         };
 
-        let late_ns = gap_ns(self.of_responses, self.of_writes);
+        let late_ns = clocks.late_in_response_ns();
         if snapshot.at_ns > lifetime.stored_ns + lifetime.longest_ttl_ns + late_ns {
             let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
             findings.add(Invariant::Expires, facts, || {
@@ -632,6 +470,7 @@ impl ExpiryOracle {
     fn check_expired(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
+        clocks: &Clocks,
         node: NodeId,
         version: &Version,
         early_ns: u64,
@@ -644,7 +483,7 @@ impl ExpiryOracle {
         if version.written_at == WallTime(0) && (truth.is_repeated(version.request) || is_replaced()) {
             return;
         }
-        let Some(write) = self.tracked_write(write, version.request) else {
+        let Some(write) = tracked_write(clocks, write, version.request) else {
             return;
         };
 
@@ -681,12 +520,13 @@ impl ExpiryOracle {
             Some(_) => {}
         }
     }
+}
 
-    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
-        self.lifetimes
-            .retain(|write, _| !matches!(write, TrackedWrite::Put(write) if !keep(write)));
-        self.expired.retain(keep);
-        self.changes.clear();
+fn tracked_write(clocks: &Clocks, write: Option<WriteId>, request: RequestId) -> Option<TrackedWrite> {
+    match write {
+        Some(write) => Some(TrackedWrite::Put(write)),
+        None if clocks.requested_ttls.is_some() => Some(TrackedWrite::Change(request)),
+        None => None,
     }
 }
 

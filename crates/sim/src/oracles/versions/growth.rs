@@ -7,11 +7,13 @@
 //! The tests in `crates/lab/spec` measure the resulting size in bytes.
 
 use cartwheel_check::ViolationKind;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::version::{Actor, Policy, RETRIES_MIN, Siblings, first_lane};
 use cartwheel_core::{Change, Key, Update};
 
 use super::version_with;
 use crate::oracles::Findings;
+use crate::oracles::facts::{Applied, Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
@@ -31,6 +33,33 @@ pub struct GrowthOracle {
     retries_max: usize,
 }
 
+impl Subscriber for GrowthOracle {
+    /// Forgets the node's actors, because a boot from a stale disk can reuse an earlier boot count.
+    fn disk_lost(&mut self, _: Scene<'_>, node: NodeId) {
+        self.actors.retain(|(of, _), _| of.id() != node);
+    }
+
+    fn key_lost(&mut self, _: Scene<'_>, node: NodeId, key: &Key) {
+        self.on_record_lost(NodeIndex::from_id(node), key);
+    }
+
+    fn updated(&mut self, scene: Scene<'_>, node: NodeId, applied: &Applied<'_>) {
+        let Applied {
+            key,
+            update,
+            before,
+            change,
+        } = *applied;
+        self.on_update(
+            (scene.snapshot.at_ns, NodeIndex::from_id(node)),
+            key,
+            update,
+            (before, change),
+            scene.findings,
+        );
+    }
+}
+
 impl GrowthOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
         let room = (PAST_ENTRIES.max(scenario.cluster.past_entries_max as usize) / 2).max(RETRIES_MIN);
@@ -45,11 +74,6 @@ impl GrowthOracle {
         if let Some(actor) = self.actors.get_mut(&(node, key.clone())) {
             *actor = None;
         }
-    }
-
-    /// Forgets the node's actors, because a boot from a stale disk can reuse an earlier boot count.
-    pub fn on_disk_lost(&mut self, node: NodeIndex) {
-        self.actors.retain(|(of, _), _| *of != node);
     }
 
     pub fn on_update(

@@ -9,6 +9,8 @@
 //! example, once a remove of entry 3 is sent, that entry need not be present. Once it is acknowledged, the
 //! entry must be absent, provided that the client had read all versions of the key.
 
+mod subscriptions;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Skip, Violation, ViolationKind};
@@ -107,7 +109,7 @@ impl LedgerOracle {
         Self(accounts)
     }
 
-    pub fn is_shared(&self, key: &Key) -> bool {
+    fn is_shared(&self, key: &Key) -> bool {
         self.0.get(key).is_some_and(|account| account.is_shared)
     }
 
@@ -118,11 +120,6 @@ impl LedgerOracle {
             .filter(|key| self.is_shared(key))
             .map(|key| (key.clone(), held_by_members(snapshot, key)))
             .collect()
-    }
-
-    /// Returns whether `key` belongs to the ledger. The oracles that need the ground truth skip such keys.
-    pub fn owns(&self, key: &Key) -> bool {
-        self.0.contains_key(key)
     }
 
     /// Called when the owner of `key` sends `op`, which is based on `read`.
@@ -222,11 +219,6 @@ impl LedgerOracle {
             account.was_reaped = true;
             account.reaped = account.claims.absent;
         }
-    }
-
-    /// Called when all nodes go back to a time that may precede a reaping.
-    pub fn on_rollback(&mut self) {
-        self.0.values_mut().for_each(|account| account.reaped = 0);
     }
 
     pub fn on_acknowledged(&mut self, key: &Key) {

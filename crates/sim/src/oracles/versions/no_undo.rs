@@ -7,10 +7,12 @@
 //! with its later timestamp.
 
 use cartwheel_check::{Skip, ViolationKind, WriteId};
-use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::version::{Policy, Siblings, Version};
+use cartwheel_core::{Key, Update};
 
 use crate::oracles::Findings;
+use crate::oracles::facts::{Applied, Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
@@ -22,6 +24,54 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 #[derive(Debug, Default)]
 pub struct UndoOracle {
     pub has_exact_clocks: bool,
+}
+
+impl Subscriber for UndoOracle {
+    fn stored(
+        &mut self,
+        Scene {
+            snapshot,
+            evidence,
+            findings,
+        }: Scene<'_>,
+        node: NodeId,
+        applied: &Applied<'_>,
+    ) {
+        let Applied {
+            key,
+            update,
+            before,
+            change,
+        } = *applied;
+        if !findings.one_value.contains(key) {
+            return;
+        }
+        let truth = snapshot.truth;
+        let mut writes = match update {
+            Update::Coordinate { write, .. } => {
+                Vec::from_iter(truth.of_request(truth.own_request_of(write.request, &write.value)))
+            }
+            Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => {
+                truth.of_siblings(siblings).collect()
+            }
+            _ => Vec::new(),
+        };
+        writes.extend(truth.of_siblings(before));
+
+        let is_applied_twice = |version: &Version| {
+            evidence
+                .repeats
+                .is_applied_twice(truth.own_request(version.request, &version.value))
+        };
+        self.on_update(
+            snapshot,
+            (NodeIndex::from_id(node), key),
+            writes.into_iter(),
+            &change.siblings,
+            is_applied_twice,
+            findings,
+        );
+    }
 }
 
 impl UndoOracle {

@@ -7,8 +7,10 @@
 //!   request: not if a fault removed the key, a fallback handed off its copy, or a causal history was pruned.
 //!   A [renewal](is_renewal) gets a dot too.
 //!
-//! A client may retry at a node that is unaware of the first attempt. The oracle counts such requests. If the
+//! A client may retry at a node that is unaware of the first attempt.  If the
 //! client numbered its attempts, no state may hold an earlier attempt after it has seen a later one.
+
+mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +20,6 @@ use cartwheel_core::version::{Dot, RETRIES_MIN, Siblings};
 use cartwheel_core::{Key, PUTS_MIN};
 
 use super::dots::IssuedDot;
-use super::receipts::RememberedPuts;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
@@ -41,14 +42,8 @@ pub struct OncePerRequestOracle {
     starts: BTreeMap<NodeIndex, u64>,
     /// The number of puts that each node has applied since it started.
     puts: BTreeMap<NodeId, u64>,
-    /// The requests with several dots, each with whether its client retried it.
-    applied_twice: BTreeMap<RequestId, bool>,
-    /// Those of them that got two dots under one attempt number.
+    /// The requests that got two dots under one attempt number.
     pub duplicated: BTreeSet<RequestId>,
-    /// The puts that get no excuse for that.
-    pub remembered: RememberedPuts,
-    /// The number of requests with several dots that the oracle has forgotten.
-    applied_twice_earlier: u64,
     /// The dot and attempt number of each numbered retry that got a dot.
     numbered: Lookup<RequestId, Vec<(Dot, u64)>>,
     /// The nodes that got each request directly from its client.
@@ -130,11 +125,6 @@ impl OncePerRequestOracle {
         }
     }
 
-    /// Counts a put, since each one that `node` applies can evict an older one from its memory.
-    pub fn on_put_applied(&mut self, node: NodeId) {
-        *self.puts.entry(node).or_default() += 1;
-    }
-
     /// After a restart, `node` does not remember earlier requests.
     pub fn on_start(&mut self, node: NodeIndex) {
         *self.starts.entry(node).or_default() += 1;
@@ -204,9 +194,7 @@ impl OncePerRequestOracle {
         }
 
         let dots = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
-        if !dots.is_empty() {
-            self.applied_twice.insert(request, is_retried);
-        }
+
         dots.push(record);
 
         let numbered = self.numbered.get(&request).map_or(&[][..], Vec::as_slice);
@@ -363,44 +351,6 @@ impl OncePerRequestOracle {
         let mut versions = state.versions().iter();
         versions.any(|version| version.past.attempt_entries().len() >= capacity)
     }
-
-    /// Returns whether `request` was applied twice because its client retried it, and its key may have
-    /// forgotten it.
-    pub fn is_excused(&self, request: RequestId) -> bool {
-        self.applied_twice.get(&request) == Some(&true) && !self.remembered.contains(request)
-    }
-
-    /// Returns the requests that are [excused](Self::is_excused).
-    pub fn excused(&self) -> impl Iterator<Item = RequestId> {
-        let requests = self.applied_twice.keys().copied();
-        requests.filter(|request| self.is_excused(*request))
-    }
-
-    pub fn is_applied_twice(&self, request: RequestId) -> bool {
-        self.applied_twice.contains_key(&request)
-    }
-
-    pub fn applied_twice_count(&self) -> u64 {
-        self.applied_twice.len() as u64 + self.applied_twice_earlier
-    }
-
-    /// `may_be_held` returns whether a disk may still hold a version of a request.
-    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool, may_be_held: impl Fn(RequestId) -> bool) {
-        self.dots.retain(|request, _| !is_old(*request));
-        self.numbered
-            .retain(|request, _| !is_old(*request) || may_be_held(*request));
-        self.last_attempts.retain(|(request, _), _| !is_old(*request));
-        self.submitted_ns.retain(|(request, ..), _| !is_old(*request));
-        self.by_clients.retain(|(request, _), ()| !is_old(*request));
-        self.times_asked.retain(|(request, _), _| !is_old(*request));
-
-        let forgotten = self
-            .applied_twice
-            .extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
-        self.applied_twice_earlier += forgotten.count() as u64;
-        self.duplicated
-            .retain(|request| self.applied_twice.contains_key(request));
-    }
 }
 
 #[cfg(test)]
@@ -484,9 +434,7 @@ mod tests {
             };
             let mut findings = Findings::new(Policy::KeepSiblings);
             issue(&mut oracle, &mut findings, 1, 1, None);
-            for _ in 0..puts {
-                oracle.on_put_applied(NodeId(1));
-            }
+            oracle.puts.insert(NodeId(1), puts);
             issue(&mut oracle, &mut findings, 1, 2, None);
             findings.examples(Invariant::OncePerRequest).len()
         };
@@ -498,12 +446,12 @@ mod tests {
         let mut oracle = OncePerRequestOracle::default();
         let mut findings = Findings::new(Policy::KeepSiblings);
         issue(&mut oracle, &mut findings, 1, 1, None);
-        assert_eq!(oracle.applied_twice_count(), 0);
+
         issue(&mut oracle, &mut findings, 2, 1, None);
         oracle.on_start(NodeIndex::FIRST);
         issue(&mut oracle, &mut findings, 1, 2, None);
         assert_eq!(findings.examples(Invariant::OncePerRequest), [] as [&str; 0]);
-        assert_eq!(oracle.applied_twice_count(), 1);
+
         issue(&mut oracle, &mut findings, 1, 3, None);
         assert_eq!(
             findings.examples(Invariant::OncePerRequest),

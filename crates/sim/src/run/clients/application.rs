@@ -79,8 +79,14 @@ pub fn run<'a>(
         faults,
         ..
     } = &mut simulator;
-    oracle.check_change_logs(clients.final_states(), &faults.undone_periods());
-    clients.complete_application_writes(&oracle.data_types.destroyed, |key| oracle.has_expired(key));
+    oracle.checks.change_logs.check(
+        clients.final_states(),
+        &faults.undone_periods(),
+        &mut oracle.findings,
+    );
+    clients.complete_application_writes(&oracle.checks.data_types.destroyed, |key| {
+        oracle.checks.change_logs.has_expired(key)
+    });
 
     let report = simulator.finish(seed);
     let explicit = ScenarioFile {
@@ -225,13 +231,13 @@ impl Cluster<'_, '_> {
         } = &mut *self.0;
         for node in nodes.indexes() {
             nodes[node].downtime.paused_until_ns = until_ns;
-            oracle.node_outages.on_pause(queue.now(), node, until_ns);
+            oracle.evidence.node_outages.on_pause(queue.now(), node, until_ns);
         }
     }
 
     /// Returns the requests of the data type updates that `state` reflects.
     pub fn updates_in(&self, key: &Key, state: &Siblings) -> Vec<RequestId> {
-        self.0.oracle.updates_in(key, state)
+        self.0.oracle.checks.change_logs.updates_in(key, state)
     }
 
     /// Returns whether any disk holds the effect of a write.

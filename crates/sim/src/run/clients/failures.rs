@@ -14,7 +14,7 @@ use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{ClientError, ClientOp, ClientRequest, Key, Needs, Overload, ReadOptions, Status};
 
 use crate::oracles::evidence::disk_queues::Access;
-use crate::oracles::evidence::facts::KeyFact;
+use crate::oracles::evidence::excuses::KeyFact;
 use crate::oracles::{Attempts, requested_needs};
 use crate::run::Simulator;
 use crate::run::clients::calls::Call;
@@ -42,10 +42,11 @@ impl Simulator<'_> {
         };
         for home in ring.read_homes(ring.partition(request.key.token()), needs.n) {
             for access in accesses {
-                self.oracle
-                    .facts
-                    .queues
-                    .on_demand(self.queue.now(), NodeIndex::from_id(*home), *access);
+                self.oracle.evidence.excuses.queues.on_demand(
+                    self.queue.now(),
+                    NodeIndex::from_id(*home),
+                    *access,
+                );
             }
         }
 
@@ -70,7 +71,7 @@ impl Simulator<'_> {
     }
 
     pub fn note_success(&mut self, call: &Call) {
-        let service = &mut self.oracle.facts.service;
+        let service = &mut self.oracle.evidence.excuses.service;
         service.log.gets_succeeded += u64::from(call.is_get);
         service.count(call.sent_ns, Ok(()));
 
@@ -114,7 +115,7 @@ impl Simulator<'_> {
             let homes = failure.homes.concat();
             let get = self.failed_get(call, options, failure);
             shows_load &= homes.iter().all(|home| get.witnesses.contains(home));
-            self.oracle.facts.service.log.failed_gets.push(get);
+            self.oracle.evidence.excuses.service.log.failed_gets.push(get);
         } else {
             let failure = if may_follow_from_missing_versions(error) {
                 self.with_homes_for_remove(call, &request, failure)
@@ -131,8 +132,8 @@ impl Simulator<'_> {
             .at_ns(self.queue.now());
         self.attempts_like(call).on_failure(call.is_delete, facts.clone());
         if shows_load {
-            self.oracle.facts.service.log.last_failure = Some(facts);
-            self.oracle.facts.service.count(call.sent_ns, Err(()));
+            self.oracle.evidence.excuses.service.log.last_failure = Some(facts);
+            self.oracle.evidence.excuses.service.count(call.sent_ns, Err(()));
         }
     }
 
@@ -182,7 +183,8 @@ impl Simulator<'_> {
             Some(ClientError::QuorumUnmet { got: 0, .. }) if is_retry => true,
             _ => self
                 .oracle
-                .facts
+                .evidence
+                .excuses
                 .has_happened(call.sent_ns, &call.key, KeyFact::Contested),
         };
         if is_undecided
@@ -264,13 +266,13 @@ impl Simulator<'_> {
     }
 
     fn was_asked_to_coordinate(&self, call: &Call, request: &OutgoingRequest, node: NodeIndex) -> bool {
-        let forwards = &self.oracle.facts.forwards;
+        let forwards = &self.oracle.evidence.excuses.forwards;
         !call.is_get && forwards.has_delegated(call.sent_ns, request.request, (call.node, node))
     }
 
     /// Returns the documented limit that the attempt has reached, if that explains an error of this `kind`.
     fn reached_limit(&self, call: &Call, request: &OutgoingRequest, kind: ErrorKind) -> Option<Exemption> {
-        let facts = &self.oracle.facts;
+        let facts = &self.oracle.evidence.excuses;
         match kind {
             ErrorKind::TooLarge => {
                 (facts.too_large.get(&request.request) >= Some(&call.sent_ns)).then_some(Exemption::SizeLimit)
@@ -356,17 +358,17 @@ impl Simulator<'_> {
 
     /// A recovery counts only if the node had a reason for it: a ring change, or data that it may lack.
     fn was_recovering_data(&self, call: &Call, node: NodeIndex) -> bool {
-        if !self.oracle.facts.was_recovering(call.sent_ns, node) {
+        if !self.oracle.evidence.excuses.was_recovering(call.sent_ns, node) {
             return false;
         }
         let has_ring_changed = self.nodes.latest_ring().epoch() > RingEpoch::FIRST;
-        has_ring_changed || self.oracle.may_lack_data(node.id())
+        has_ring_changed || self.oracle.evidence.may_lack_data(node.id())
     }
 
     /// Returns whether `node` has an intact copy of the key, and already had one when `call` was sent.
     fn had_copy(&self, call: &Call, node: NodeIndex) -> bool {
         let disk = &self.nodes[node].disk;
-        let facts = &self.oracle.facts;
+        let facts = &self.oracle.evidence.excuses;
         !disk.read(&call.key).is_empty()
             && !disk.is_damaged(&call.key)
             && !facts.has_happened(call.sent_ns, &call.key, KeyFact::NewCopy(node))

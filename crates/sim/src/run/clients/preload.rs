@@ -7,6 +7,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Expiry, Pruning, Siblings};
 use cartwheel_core::{Answer, Change, ClientOp, Key, Update, Writer};
 
+use crate::oracles::facts::Applied;
 use crate::run::Simulator;
 use crate::util::index::{ClientIndex, NodeIndex};
 use crate::workload::OutgoingRequest;
@@ -102,7 +103,13 @@ impl Simulator<'_> {
         self.nodes[node].disk.preload(key, record.as_ref());
 
         let before = &Siblings::default();
-        self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, before, &change));
+        let applied = Applied {
+            key,
+            update,
+            before,
+            change: &change,
+        };
+        self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, &applied));
         self.record(|recorder, snapshot| {
             recorder.record_update(snapshot, node, key, before, update, &Ok(change.clone()));
         });

@@ -18,9 +18,9 @@ impl Simulator<'_> {
             .emit_results(self.scenario, seed, &self.clients, &self.faults);
 
         let (gets, puts) = self.clients.requests();
-        let (_, mut evidence) = self.evidence();
-        evidence.check_disks();
-        let diverged = evidence.diverged_keys();
+        let (_, mut records) = self.records();
+        records.check_disks();
+        let diverged = records.diverged_keys();
         let unfinished = self.unfinished();
         let progress = match self.host {
             Some(_) => Judgement::default(),
@@ -51,14 +51,14 @@ impl Simulator<'_> {
             unfinished,
             has_data_types: matches!(self.scenario.workload.kind, KindSpec::DataTypes { .. })
                 || self.scenario.workload.ledger_writers > Some(0)
-                || self.oracle.data_types.is_of_application,
+                || self.oracle.evidence.is_of_application,
             has_one_value_bucket: !findings.one_value.is_empty(),
             measurements: Measurements {
                 unused_fault_kinds: self.faults.log.unused_kinds(),
                 faults: self.faults.log.periods(self.scenario),
                 experiment: figures_of(&self.experiment),
                 unread_settings: self.experiment.unread_settings(),
-                first_loss_us: self.oracle.first_loss_ns().map(|ns| ns / 1_000),
+                first_loss_us: self.oracle.evidence.destroyed.first_loss_ns.map(|ns| ns / 1_000),
                 oracles_off: self.scenario.oracles_off().to_vec(),
                 is_idle: self.host.is_none()
                     && self
@@ -100,12 +100,12 @@ impl Simulator<'_> {
         let earlier = self.checkpoints.take_judgement(&self.rest.final_reads);
 
         let checks_service = self.host.is_none();
-        let (_, mut evidence) = self.evidence();
-        let mut judgement = evidence.judge_guarantees(listings);
-        let violations = evidence.violations(diverged);
+        let (_, mut records) = self.records();
+        let mut judgement = records.judge_guarantees(listings);
+        let violations = records.violations(diverged);
         if checks_service {
-            let log = std::mem::take(&mut evidence.oracle.facts.service.log);
-            judgement.add(&evidence.judge_service(&log));
+            let log = std::mem::take(&mut records.oracle.evidence.excuses.service.log);
+            judgement.add(&records.judge_service(&log));
         }
         judgement.add(progress);
         judgement.add(&self.standstill.judgement);

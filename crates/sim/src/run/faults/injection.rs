@@ -67,7 +67,8 @@ impl Simulator<'_> {
             self.faults.log.on_injected(origin, self.queue.now(), fault);
             self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
             self.oracle
-                .facts
+                .evidence
+                .excuses
                 .on_fault(self.queue.now(), fault, self.scenario.duration.ns());
             self.faults
                 .healing
@@ -288,7 +289,7 @@ impl Simulator<'_> {
     fn advance_clocks_for_expiry(&mut self) {
         for process in self.nodes.iter_mut() {
             let wall = process.clock.read(self.queue.now()).wall;
-            let behind_us = self.oracle.expiry.latest_wall.0.saturating_sub(wall.0);
+            let behind_us = self.oracle.evidence.clocks.latest_wall.0.saturating_sub(wall.0);
             process.clock.jump(behind_us as i64);
         }
     }
@@ -346,6 +347,7 @@ impl FaultTarget for Simulator<'_> {
     fn on_pause(&mut self, node: NodeIndex) {
         let until_ns = self.nodes[node].downtime.paused_until_ns;
         self.oracle
+            .evidence
             .node_outages
             .on_pause(self.queue.now(), node, until_ns);
         self.meter.on_stop(self.queue.now(), until_ns, node);

@@ -243,7 +243,8 @@ impl Meter {
         let returned = clients.plain_read(request)?;
         let key = clients.key(request.key);
         let shown = oracle
-            .reaped_tombstones()
+            .evidence
+            .reaped_tombstones
             .shown_by(clients.truth(), key, returned);
         let keeps_one_value = oracle.findings.one_value.contains(key);
         Some(clients.measure_get(request, returned, shown, keeps_one_value))

@@ -125,7 +125,7 @@ fn an_expired_sibling_excuses_a_missing_key_only_if_a_disk_has_deleted_the_other
             states: Some(vec![(key(), held)]),
             ..listing_that_needs_a_first_home(0)
         };
-        let mut expiry = ExpiryOracle::default();
+        let mut expiry = Clocks::default();
         expiry.latest_wall = WallTime(10);
         simulator.inform(|_, snapshot| listing.allow_for_expiry(snapshot, &expiry, &Findings::default()));
         listing.required.is_empty()

@@ -11,65 +11,63 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Siblings;
 
-use super::AckedWrites;
-use crate::oracles::Oracle;
+use super::{AckedWrites, OverlapOracle};
 use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::facts::Scene;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::workload::WriteSet;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
-impl Oracle {
-    pub(in crate::oracles) fn check_recovered_partition(
+impl OverlapOracle {
+    pub(super) fn check_recovered_partition(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
+        scene: &mut Scene<'_>,
         node: NodeId,
         partition: Partition,
     ) {
+        let Scene {
+            snapshot, evidence, ..
+        } = *scene;
         let Some(ring) = snapshot.ring(node) else { return };
         let process = snapshot.process(node);
         let is_fetched = |key: &&Key| {
             ring.partition(key.token()) == partition
                 && !process.disk.is_damaged(key)
-                && !self.known.losses.is_lost_since(process.started_ns + 1, node, key)
+                && !evidence.losses.is_lost_since(process.started_ns + 1, node, key)
         };
 
-        let keys: Vec<Key> = self
-            .handoff
-            .acked()
-            .map(|(key, ..)| key)
-            .filter(is_fetched)
-            .cloned()
-            .collect();
-        for key in &keys {
-            self.check_fetched(snapshot, node, key, process.disk.durable(key));
+        for key in evidence.acked.iter().map(|(key, _)| key).filter(is_fetched) {
+            self.check_fetched(scene, node, key, process.disk.durable(key));
         }
     }
 
-    pub(in crate::oracles) fn check_rebuilt_record(
+    pub(super) fn check_rebuilt_record(
         &mut self,
-        snapshot: &ClusterSnapshot<'_>,
+        scene: &mut Scene<'_>,
         node: NodeId,
         key: &Key,
         state: &Siblings,
     ) {
         // A second loss exempts writes that are newer than the other homes' replies.
         if self
-            .overlap
             .acked
             .get(key)
             .is_some_and(|acked| acked.losses.get(&node) == Some(&1))
         {
-            self.check_fetched(snapshot, node, key, state);
+            self.check_fetched(scene, node, key, state);
         }
     }
 
     /// Checks the `state` that `node` has fetched after losing its copy. Once all such homes have fetched
     /// theirs, the writes that survived are no longer exempt.
-    fn check_fetched(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key, state: &Siblings) {
+    fn check_fetched(&mut self, scene: &mut Scene<'_>, node: NodeId, key: &Key, state: &Siblings) {
+        let Scene {
+            snapshot, evidence, ..
+        } = *scene;
         let Some(ring) = snapshot.ring(node) else { return };
-        let Some(acked) = self.overlap.acked.get_mut(key) else {
+        let Some(acked) = self.acked.get_mut(key) else {
             return;
         };
         let homes = ring.read_homes(ring.partition(key.token()), acked.n);
@@ -78,22 +76,23 @@ impl Oracle {
             return;
         }
 
-        let has_rival_rings = self.overlap.is_contested || acked.exempt.contains_key(&Exemption::RivalRings);
+        let has_rival_rings = self.is_contested || acked.exempt.contains_key(&Exemption::RivalRings);
         if has_rival_rings {
-            self.findings.skip(Skip::ClusterChanged);
+            scene.findings.skip(Skip::ClusterChanged);
             return;
         }
 
         let surviving = acked.surviving_at_homes(snapshot, key, homes, state);
 
-        let shown = self.known.reaped_tombstones.shown_by(snapshot.truth, key, state);
+        let shown = evidence.reaped_tombstones.shown_by(snapshot.truth, key, state);
         let missing = surviving
             .iter()
             .find(|place| acked.precedes_loss(node, **place) && !shown.contains(**place));
-        self.findings.count(Invariant::Overlap, 1);
+        scene.findings.count(Invariant::Overlap, 1);
         if let Some(write) = missing.and_then(|place| snapshot.truth.write_at(acked.example?, *place)) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).write(write);
-            self.findings
+            scene
+                .findings
                 .add_missing(Invariant::Overlap, key, Missing::Write(write), facts, || {
                     let at = seconds(snapshot.at_ns);
                     format!(
@@ -104,7 +103,7 @@ impl Oracle {
         }
 
         // An in-flight get may already have asked the node.
-        let has_running_get = self.overlap.gets.any(|get| get.key == *key);
+        let has_running_get = self.gets.any(|get| get.key == *key);
         let acked = Arc::make_mut(acked);
         // The entry stays, so that `surviving` still counts the node among those that have lost a copy.
         acked.losses.insert(node, 0);

@@ -124,6 +124,9 @@ pub(super) fn find_gap(reader: &Ring, writer: &Ring, n: u8) -> Option<Partition>
 
 #[cfg(test)]
 mod tests {
+    use crate::oracles::evidence::Evidence;
+    use crate::oracles::facts::Subscriber;
+    use crate::oracles::test_history::{TestHistory, found_after};
     use super::*;
 
     #[test]
@@ -133,9 +136,16 @@ mod tests {
         let mut oracle = OverlapOracle::default();
         oracle.adopted.insert(node, version);
 
-        oracle.on_disk_restored(node);
+        let history = TestHistory::new(1);
+        let snapshot = history.snapshot(0);
+        let evidence = Evidence::default();
+        found_after(Invariant::Overlap, &snapshot, &evidence, |scene| {
+            oracle.disk_restored(scene, node)
+        });
         assert_eq!(oracle.forgotten.get(&node), Some(&version));
-        oracle.on_disk_lost(node);
+        found_after(Invariant::Overlap, &snapshot, &evidence, |scene| {
+            oracle.disk_lost(scene, node)
+        });
         assert_eq!(oracle.forgotten.get(&node), None);
     }
 }

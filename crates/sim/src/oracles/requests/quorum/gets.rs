@@ -20,8 +20,8 @@ use crate::oracles::requests::durable::covers;
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
-#[derive(Debug)]
-pub(super) struct PendingGet {
+#[derive(Clone, Debug)]
+pub struct PendingGet {
     pub at_ns: u64,
     /// The request's timeout, or the node's if that is shorter.
     pub timeout_ns: u64,

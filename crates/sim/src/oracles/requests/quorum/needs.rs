@@ -32,7 +32,7 @@ impl QuorumNeeds {
 
     /// Relaxes the requirements if the number of homes has changed to `n` in the meantime, because the node
     /// may have used either. No quorum shrinks by more than the number of homes does.
-    pub(super) fn relax_for(&mut self, n: u8, findings: &mut Findings) {
+    pub fn relax_for(&mut self, n: u8, findings: &mut Findings) {
         if n != self.n {
             findings.skip(Skip::ClusterChanged);
             let fewer = usize::from(self.n.saturating_sub(n));
@@ -59,7 +59,7 @@ pub fn requested_needs(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<
 }
 
 /// Returns the quorum of `op`, and whether "not found" counts towards it.
-pub(super) fn needs_of(op: &ClientOp, status: &Status<'_>, key: &Key) -> (QuorumNeeds, bool) {
+pub fn needs_of(op: &ClientOp, status: &Status<'_>, key: &Key) -> (QuorumNeeds, bool) {
     let props = props_of(op, status, key);
     let mut notfound_ok = false;
     let (mut needs, node_confirms) = match op {

@@ -10,14 +10,14 @@
 use cartwheel_core::id::NodeId;
 
 use super::gets::PendingGet;
-use crate::oracles::evidence::facts::Facts;
+use crate::oracles::evidence::excuses::Excuses;
 use crate::util::index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// Describes the problem if `node` responds to `get` now, although it has to wait for a home.
 pub(super) fn find_early_response(
     snapshot: &ClusterSnapshot<'_>,
-    facts: &Facts,
+    excuses: &Excuses,
     node: NodeId,
     get: &PendingGet,
 ) -> Option<String> {
@@ -32,7 +32,7 @@ pub(super) fn find_early_response(
     let waited_ns = snapshot.at_ns - get.at_ns;
     if waited_ns < get.timeout_ns / 2 / 5 * 4 {
         let needed = get.needs.total.min(homes.len() / 2 + 1);
-        let may_reply = |home| home != node && !may_seem_down(snapshot, facts, node, home);
+        let may_reply = |home| home != node && !may_seem_down(snapshot, excuses, node, home);
         if let Some(home) = get.awaited_home(homes, needed, may_reply) {
             return Some(format!("it did not wait for its home {home}, which was not down"));
         }
@@ -80,7 +80,7 @@ impl PendingGet {
 /// Returns whether `home` has left, has no connection from `node`, or has had time to ignore its pings.
 pub(super) fn may_seem_down(
     snapshot: &ClusterSnapshot<'_>,
-    facts: &Facts,
+    excuses: &Excuses,
     node: NodeId,
     home: NodeId,
 ) -> bool {
@@ -97,5 +97,5 @@ pub(super) fn may_seem_down(
 
     let ping_ns = snapshot.process(node).config.probe_interval.as_nanos() as u64 / 5 * 4;
     let is_recent = |since_ns| snapshot.at_ns - since_ns < ping_ns;
-    status.suspected().contains(&home) && !facts.suspected_since_ns(ends.0, ends.1).is_some_and(is_recent)
+    status.suspected().contains(&home) && !excuses.suspected_since_ns(ends.0, ends.1).is_some_and(is_recent)
 }

@@ -12,9 +12,9 @@ use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::ring::RingVersion;
 
-use super::PendingPut;
 use super::patience::may_seem_down;
-use crate::oracles::evidence::facts::Facts;
+use crate::oracles::evidence::excuses::Excuses;
+use crate::oracles::evidence::running_requests::PendingPut;
 use crate::util::lookup::Lookup;
 use crate::util::words::join;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -64,7 +64,7 @@ impl PutHomes {
     pub(super) fn find_problem(
         &self,
         snapshot: &ClusterSnapshot<'_>,
-        facts: &Facts,
+        excuses: &Excuses,
         node: NodeId,
         put: &PendingPut,
         by: &[NodeId],
@@ -83,7 +83,7 @@ impl PutHomes {
         };
         let may_store = |home: &&NodeId| {
             let has_rejected = self.rejected_ns.get(&(node, **home, key.clone())) >= Some(&arrival.at_ns);
-            **home != node && !has_rejected && !may_seem_down(snapshot, facts, node, **home)
+            **home != node && !has_rejected && !may_seem_down(snapshot, excuses, node, **home)
         };
 
         for homes in ring.write_home_sets(ring.partition(key.token()), needs.n) {

@@ -8,18 +8,18 @@ use cartwheel_core::{Answer, Key};
 
 use super::gets::PendingGet;
 use super::patience::may_seem_down;
-use crate::oracles::evidence::facts::Facts;
+use crate::oracles::evidence::excuses::Excuses;
 use crate::oracles::requests::durable::covers;
 use crate::util::lookup::Lookup;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// For each key, the last state that each node has refused to store.
 #[derive(Debug, Default)]
-pub(super) struct Refusals(Lookup<Key, Vec<(NodeId, Siblings)>>);
+pub struct Refusals(Lookup<Key, Vec<(NodeId, Siblings)>>);
 
 /// A state that `home` has refused and still lacks, and that `holder` has with a hint for it.
-#[derive(Debug)]
-pub(super) struct HintedState {
+#[derive(Clone, Debug)]
+pub struct HintedState {
     home: NodeId,
     holder: NodeId,
     state: Siblings,
@@ -35,7 +35,7 @@ impl Refusals {
     pub fn hinted_states(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        facts: &Facts,
+        excuses: &Excuses,
         key: &Key,
     ) -> Vec<HintedState> {
         let Some(refusals) = self.0.get_mut(key) else {
@@ -50,7 +50,7 @@ impl Refusals {
                 let record = snapshot.disk(*node).record(key);
                 record.is_some_and(|record| record.hints.contains(home))
                     && has(*node, state)
-                    && !may_seem_down(snapshot, facts, *home, *node)
+                    && !may_seem_down(snapshot, excuses, *home, *node)
             };
             let serving = snapshot.statuses().filter(|status| status.serves());
             if let Some(holder) = serving.map(|status| status.node()).find(is_holder) {
@@ -65,7 +65,7 @@ impl Refusals {
 /// Describes the problem if all the homes that have answered `get` had refused writes, and `answer` lacks one.
 pub(super) fn find_missed_hint(
     snapshot: &ClusterSnapshot<'_>,
-    facts: &Facts,
+    excuses: &Excuses,
     node: NodeId,
     get: &PendingGet,
     answer: &Answer,
@@ -92,7 +92,7 @@ pub(super) fn find_missed_hint(
             && list.nodes().contains(&holder)
             && !get.failed.contains(&holder)
             && !get.recovering.contains(&holder)
-            && !may_seem_down(snapshot, facts, node, holder)
+            && !may_seem_down(snapshot, excuses, node, holder)
     };
     let HintedState { home, holder, .. } = get.hinted.iter().find(|hinted| {
         answer.by.contains(&hinted.home)

@@ -1,6 +1,10 @@
+use std::ops::RangeInclusive;
+
 use cartwheel_core::time::WallTime;
 
 use super::*;
+use crate::oracles::evidence::losses::Losses;
+use crate::oracles::requests::quorum::needs::QuorumNeeds;
 use crate::oracles::test_history::{dot, key, siblings, version};
 
 const HOMES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];

@@ -176,8 +176,4 @@ impl DataTypeOracle {
             }
         }
     }
-
-    pub fn forget(&mut self, changes: &BTreeSet<RequestId>) {
-        self.executions.retain(|request, _| !changes.contains(request));
-    }
 }

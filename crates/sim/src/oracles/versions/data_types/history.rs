@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
-use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{
+    Actor, Context, Dot, Expiry, RECEIPTS_MAX, RETRIES_MIN, Siblings, Value, Version, VersionVector,
+};
 use cartwheel_spec::{Action, History, Seen, Time};
 
 use super::paths;
+use crate::scenario::file::ScenarioFile;
 
 /// One execution of a request, identified by the dot it was given.
 #[derive(Clone, Debug)]
@@ -151,4 +154,14 @@ impl HistoryBuilder {
         }
         seen
     }
+}
+
+/// Returns an empty history with the limits of `scenario`.
+pub fn settings(scenario: &ScenarioFile) -> History {
+    let limits = scenario.cluster.record_limits();
+    let mut settings = History::default();
+    settings.names_remembered = limits.request_ids_max;
+    settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);
+    settings.receipts_remembered = RECEIPTS_MAX;
+    settings
 }

@@ -200,7 +200,7 @@ fn entries_that_vanish_without_a_fault_are_found() {
             .filter(|_| is_wiped)
             .for_each(|process| process.disk = process.new_disk());
         let mut findings = Findings::default();
-        simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, usize::MAX, &mut findings));
+        simulator.inform(|oracle, snapshot| oracle.checks.ledger.finish(snapshot, usize::MAX, &mut findings));
         assert_eq!(findings.examples(Invariant::DurableAck).is_empty(), !is_wiped);
     }
 }

@@ -1,22 +1,12 @@
-//! The `NoResurrect` invariant during a run: once all nodes have reaped a tombstone, the versions it
-//! superseded must not reappear.
-//!
-//! Until then, a copy of the tombstone suppresses those versions. Afterwards, no node knows what the delete's
-//! client had seen, so gets need not return that. Even a stale disk must not pass anything on, because its
-//! node detects that it is stale. A version may reappear only if a causal history was pruned, or if a request
-//! was executed twice.
+//! Records which tombstones have been reaped. No node then knows what the delete's client had seen, so gets need not
+//! return that.
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{Skip, ViolationKind, WriteId};
+use cartwheel_check::WriteId;
 use cartwheel_core::Key;
-use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Siblings;
 
-use crate::oracles::Findings;
-use crate::oracles::findings::found;
-use crate::scenario::invariant::Invariant;
-use crate::util::words::seconds;
 use crate::workload::{Truth, WriteSet};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -37,30 +27,6 @@ struct KeyTombstones {
     last_reaped: Option<WriteId>,
     /// The highest fence that a node had when it reaped a tombstone.
     fence: u64,
-}
-
-/// An update of a disk, which receives `incoming` and then holds `after`.
-pub struct Merge<'a> {
-    pub incoming: &'a Siblings,
-    pub after: &'a Siblings,
-    /// The fence of the node, if its disk is stale.
-    pub stale_fence: Option<u64>,
-}
-
-impl Merge<'_> {
-    /// Returns the writes that must not have been deleted behind `fence`. A stale disk may hold those already. It
-    /// cannot refuse a late one either, until its node has learned of that fence again.
-    fn arrivals(&self, truth: &Truth, fence: u64) -> Vec<WriteId> {
-        let incoming = truth.of_siblings(self.incoming);
-        match self.stale_fence {
-            None => incoming.chain(truth.of_siblings(self.after)).collect(),
-            Some(known) if known < fence => Vec::new(),
-            Some(_) => {
-                let is_stored = |write: &WriteId| truth.of_siblings(self.after).any(|held| held == *write);
-                incoming.filter(is_stored).collect()
-            }
-        }
-    }
 }
 
 impl ReapedTombstones {
@@ -137,45 +103,21 @@ impl ReapedTombstones {
             .all(|write| self.is_optional(truth, key, write))
     }
 
-    pub fn on_merge(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
-        key: &Key,
-        merge: &Merge<'_>,
-        may_return: impl Fn(WriteId) -> bool,
-        findings: &mut Findings,
-    ) {
-        let Some(known) = self.keys.get_mut(key) else {
-            return;
-        };
-        if !known.partly_reaped.is_empty() {
+    /// Called when a disk has merged a state of `key`.
+    pub fn on_merge(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key) {
+        if let Some(known) = self
+            .keys
+            .get_mut(key)
+            .filter(|known| !known.partly_reaped.is_empty())
+        {
             let disks: Vec<Siblings> = snapshot.copies(key).map(|(_, held)| held.clone()).collect();
             known.update_reaped(snapshot, &disks);
         }
+    }
 
-        let truth = snapshot.truth;
-        for write in merge.arrivals(truth, known.fence) {
-            if !truth.is_among(write, &known.superseded) {
-                continue;
-            }
-            if may_return(write) {
-                findings.skip(Skip::MayReturn);
-                continue;
-            }
-
-            let facts = found(ViolationKind::Returned, node, snapshot.at_ns)
-                .key(key)
-                .write(write);
-            findings.add(Invariant::NoResurrect, facts, || {
-                let at = seconds(snapshot.at_ns);
-                format!(
-                    "{write} of {key} reached {node} at {at}: it had been deleted, and all nodes had \
-                     reaped the tombstone"
-                )
-            });
-            return;
-        }
+    /// Returns the writes that must not reappear, and the highest fence behind which their tombstones were reaped.
+    pub fn superseded(&self, key: &Key) -> Option<(&WriteSet, u64)> {
+        self.keys.get(key).map(|known| (&known.superseded, known.fence))
     }
 }
 
@@ -195,52 +137,9 @@ impl KeyTombstones {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::version::Policy;
-
-    use super::*;
     use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
+    use super::*;
 
-    /// Returns the findings if `incoming` reaches a disk after the second write, a tombstone that superseded
-    /// the first, was reaped behind fence 5.
-    fn check_merge(incoming: u128, after: u128, stale_fence: Option<u64>) -> Vec<String> {
-        let mut history = TestHistory::new(3);
-        let first = history.write(&[]);
-        history.write(&[first]);
-        let state = |request: u128| siblings(&[version(dot(1, request as u64), &[], request)]);
-        let snapshot = history.snapshot(2_000_000);
-        let mut oracle = ReapedTombstones::default();
-        let mut findings = Findings::new(Policy::KeepSiblings);
-        oracle.on_reaped(&snapshot, &key(), &state(2), 5);
-        oracle.keys.get_mut(&key()).unwrap().update_reaped(&snapshot, &[]);
-        let merge = Merge {
-            incoming: &state(incoming),
-            after: &state(after),
-            stale_fence,
-        };
-        oracle.on_merge(&snapshot, NodeId(3), &key(), &merge, |_| false, &mut findings);
-        findings.examples(Invariant::NoResurrect).to_vec()
-    }
-
-    #[test]
-    fn a_version_may_not_return_after_all_nodes_have_reaped_its_tombstone() {
-        assert_eq!(
-            check_merge(1, 1, None),
-            ["w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"]
-        );
-        assert_eq!(
-            check_merge(2, 2, None),
-            [] as [&str; 0],
-            "the tombstone itself may, and is reaped again"
-        );
-    }
-
-    #[test]
-    fn only_a_stale_disk_may_receive_a_deleted_version_and_store_it_only_if_it_lacks_the_fence() {
-        assert_eq!(check_merge(1, 1, Some(4)).len(), 0);
-        assert_eq!(check_merge(1, 1, Some(5)).len(), 1);
-        assert_eq!(check_merge(1, 2, Some(5)).len(), 0);
-        assert_eq!(check_merge(1, 2, None).len(), 1);
-    }
 
     #[test]
     fn only_a_reaped_tombstone_and_what_it_had_superseded_are_optional() {

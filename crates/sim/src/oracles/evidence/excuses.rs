@@ -19,7 +19,7 @@ use crate::util::lookup::Lookup;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]
-pub(crate) struct Facts {
+pub(crate) struct Excuses {
     pub queues: DiskQueues,
     pub forwards: Forwards,
     pub service: ServiceRecord,
@@ -59,7 +59,7 @@ struct PeerFacts {
     suspected_since_ns: Option<u64>,
 }
 
-impl Facts {
+impl Excuses {
     pub fn new(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
         let nodes = (cluster.nodes + cluster.spares) as usize;
