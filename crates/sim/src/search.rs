@@ -7,6 +7,3 @@ pub mod saved_runs;
 pub mod shrink;
 pub mod swarm;
 pub mod triage;
-
-/// The `lost_writes_max` of a generated scenario that may lose any number of writes.
-const UNLIMITED_LOSSES: u64 = u32::MAX as u64;

@@ -171,6 +171,9 @@ pub fn ignored_keys(scenario: &ScenarioFile) -> Ignored {
     if workload.ledger_every.is_some_and(|every| !every.is_zero()) {
         ignore("workload.ledger_every", "only the simulator has the ledger");
     }
+    if workload.bucket_type.is_some() {
+        ignore("workload.bucket_type", "runs on real nodes do not create types");
+    }
     if workload.settings_every.is_some_and(|every| !every.is_zero()) {
         ignore(
             "workload.settings_every",

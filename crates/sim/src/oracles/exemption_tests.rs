@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use cartwheel_check::{Exemption, WriteId};
-use cartwheel_core::{Answer, Event, Output, Update};
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::Write;
@@ -11,7 +10,14 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Policy, Pruning, Value, Version};
+use cartwheel_core::{Answer, Event, Output, Update};
 
+use super::evidence::one_value::Missing;
+use super::evidence::running_requests::PendingPut;
+use super::requests::durable::Claim;
+use super::requests::quorum::needs::QuorumNeeds;
+use super::test_history::{TestHistory, dot, key, siblings, version};
+use super::*;
 use crate::oracles::evidence::clocks::Clocks;
 use crate::oracles::evidence::excuses::Excuses;
 use crate::oracles::evidence::limits::is_too_large;
@@ -21,14 +27,6 @@ use crate::run::{Observers, Simulator};
 use crate::scenario::invariant::Invariant;
 use crate::util::index::NodeIndex;
 use crate::world::nodes::process::Process;
-use super::*;
-use super::evidence::one_value::Missing;
-use super::evidence::running_requests::PendingPut;
-use super::requests::durable::Claim;
-use super::requests::quorum::needs::QuorumNeeds;
-use super::test_history::{TestHistory, dot, key, siblings, version};
-
-
 
 const SECOND: u64 = 1_000_000_000;
 

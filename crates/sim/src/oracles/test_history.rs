@@ -1,26 +1,25 @@
 //! Test helpers for building small histories of writes.
 
 use cartwheel_check::WriteId;
-use cartwheel_core::{Change, Key, Update};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version};
+use cartwheel_core::{Change, Key, Update};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::Evidence;
 use crate::oracles::facts::{Applied, Scene, Subscriber};
 use crate::run::{Observers, Simulator};
-use crate::scenario::{NetworkSpec, Sites};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
+use crate::scenario::{NetworkSpec, Sites};
 use crate::streams::Streams;
 use crate::util::index::{ClientIndex, KeyIndex};
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::{ClusterSnapshot, Rings};
 use crate::world::event_queue::EventQueue;
 use crate::world::network::Network;
-
 
 pub fn key() -> Key {
     Key::new(b"b", b"k")

@@ -79,6 +79,7 @@ impl Simulator<'_> {
                 key: ask.key.clone(),
                 needs: None,
                 ring: None,
+                metadata: None,
                 is_get: matches!(ask.op, ClientOp::Get(_)),
                 is_delete: matches!(
                     ask.op,

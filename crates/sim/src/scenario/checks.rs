@@ -469,6 +469,11 @@ impl ScenarioFile {
                 }
             }
             FaultKind::After { then, .. } => self.check_aimed_faults(then)?,
+        FaultKind::SetProps { of_type: true, .. } | FaultKind::SetQuorums { of_type: true, .. }
+            if self.workload.bucket_type.is_none() =>
+        {
+            return invalid("", "`of_type` needs `workload.bucket_type`");
+        }
             FaultKind::RaiseN { n } => {
                 let nodes = (self.cluster.nodes + self.cluster.spares).min(PREFERENCE_LIST_MAX as u32);
                 check_range(

@@ -113,6 +113,12 @@ cluster_spec! {
     probe_interval: Option<Span> => probe_interval,
     handoff_interval: Option<Span> => handoff_interval,
     handoff_batch_max: Option<u32> => handoff_batch_max,
+    /// The number of hints that a node delivers to one home at a time.
+    hint_batch_max: Option<u32> => hint_batch_max,
+    /// The number of requests that may wait for a node's store.
+    storage_inflight_max: Option<u32> => storage_inflight_max,
+    /// How often a node looks for expired values and tombstones, if there can be any.
+    expiry_interval: Option<Span>,
     start_wait: Option<Span> => start_wait,
     leave_wait: Option<Span> => leave_wait,
     requests_max: Option<u32> => requests_max,

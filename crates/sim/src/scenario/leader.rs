@@ -184,6 +184,7 @@ impl ScenarioFile {
             ),
             ("workload.ledger_every", is_on(workload.ledger_every)),
             ("workload.settings_every", is_on(workload.settings_every)),
+            ("workload.bucket_type", workload.bucket_type.is_some()),
             (
                 "nemesis.follow_up",
                 self.nemesis

@@ -35,9 +35,9 @@ impl ScenarioFile {
         if self.flaw == Some(Flaw::OverloadFeedsItself) {
             config.storage_wait_max = None;
         }
-        if config.tombstone_retention.is_some() {
-            config.expiry_interval = Some(EXPIRY_INTERVAL);
-        }
+        let can_expire = config.tombstone_retention.is_some() || self.expiry.is_some();
+        config.expiry_interval =
+            can_expire.then(|| keys.expiry_interval.map_or(EXPIRY_INTERVAL, Span::duration));
 
         Config {
             founders: (1..=u64::from(keys.nodes)).map(NodeId).collect(),
@@ -60,7 +60,7 @@ impl ScenarioFile {
         config.probe_interval = self.cluster.hint_interval.duration();
         config.handoff_interval = config.probe_interval;
         config.start_wait = self.cluster.gossip_interval.duration();
-        config.expiry_interval = self.expiry.as_ref().map(|_| EXPIRY_INTERVAL);
+
         config.compares_clocks = self.expiry.is_some();
         config.founding_wait = Duration::ZERO;
         config.tombstone_retention = None;

@@ -20,6 +20,7 @@ impl ScenarioFile {
             cluster.handoff_interval,
             cluster.start_wait,
             cluster.leave_wait,
+            cluster.expiry_interval,
         ];
         let partition_replicas = u64::from(cluster.partitions) * u64::from(cluster.n);
 

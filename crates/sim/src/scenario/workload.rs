@@ -59,6 +59,8 @@ pub struct WorkloadSpec {
     pub ledger_writers: Option<u32>,
     /// The mean pause of two administrators between changes of users, grants and the properties of an unused bucket.
     pub settings_every: Option<Span>,
+    /// The type of the buckets, which `set_type` faults must create and activate.
+    pub bucket_type: Option<String>,
     /// Which node gets the first attempt of a request. Defaults to any node in the client's zone.
     pub routing: Option<Routing>,
     /// The maximum wait before the first retry. It doubles with each subsequent retry.
@@ -279,6 +281,12 @@ impl KindSpec {
 }
 
 impl WorkloadSpec {
+    pub(crate) fn bucket_type(&self) -> &[u8] {
+        self.bucket_type
+            .as_ref()
+            .map_or(cartwheel_core::Key::DEFAULT_TYPE, String::as_bytes)
+    }
+
     /// Returns the key distribution, falling back to the default of the workload's kind.
     pub fn popularity(&self) -> PopularitySpec {
         self.popularity

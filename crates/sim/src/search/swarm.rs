@@ -45,13 +45,14 @@ pub(crate) const NAME: &str = "swarm";
 
 const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map];
 
-/// Returns the scenario for `seed`. It expects no loss unless its faults exceed the fault budget, so every failing
-/// run is a bug.
+/// Returns the scenario for `seed`. It says which guarantees it gives up, so every failing run is a bug.
 pub fn scenario(seed: u64) -> ScenarioFile {
     let mut scenario = with_variants(seed, draw(seed, None));
-    situations::draw(&mut Streams::new(seed).of_swarm_subject(71), &mut scenario);
-    scenario.settle_while_progressing();
-    scenario
+    let streams = Streams::new(seed);
+    situations::draw(&mut streams.of_swarm_subject(71), &mut scenario);
+    draw_if_valid(shapes::vary, streams.of_swarm_subject(135), &mut scenario);
+    draw_if_valid(buckets::draw_type, streams.of_swarm_subject(136), &mut scenario);
+    finish(scenario)
 }
 
 /// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no single-value buckets,
@@ -59,8 +60,7 @@ pub fn scenario(seed: u64) -> ScenarioFile {
 pub fn data_types(seed: u64) -> ScenarioFile {
     let mut scenario = with_variants(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
     scenario.name = "data-types-swarm".into();
-    scenario.settle_while_progressing();
-    scenario
+    finish(scenario)
 }
 
 /// Returns the scenario for `seed` with sets or maps whose elements are long enough to make the values
@@ -71,8 +71,7 @@ pub fn large_data_types(seed: u64) -> ScenarioFile {
     connections::draw(&mut Streams::new(seed).of_swarm_subject(23), &mut scenario);
     old_copies::wait_for_growth(&mut scenario);
     scenario.name = "large-data-types-swarm".into();
-    scenario.settle_while_progressing();
-    scenario
+    finish(scenario)
 }
 
 /// Generates a scenario, with `data_type` as its workload if given.
@@ -106,7 +105,6 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> ScenarioFile {
     old_copies::draw_past(&mut streams.of_swarm_subject(26), &mut scenario);
     coincidences::draw(&mut streams.of_swarm_subject(25), &mut scenario);
 
-    allow_outage(&mut scenario);
     scenario
 }
 
@@ -163,14 +161,15 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
     settings::draw(&mut streams.of_swarm_subject(134), &mut scenario);
     reaping::avoid_idle_scans(&mut scenario);
     load::drop_changes_after_the_end(&mut scenario);
-    allow_outage(&mut scenario);
+
     old_copies::wait_for_growth(&mut scenario);
     scenario
 }
 
-/// Drawn faults can fail every request of a short run. Each failure still needs an excuse of its own.
-fn allow_outage(scenario: &mut ScenarioFile) {
-    scenario.expect.all_may_fail = scenario.has_faults().then_some(true);
+fn finish(mut scenario: ScenarioFile) -> ScenarioFile {
+    scenario.declare_concessions();
+    scenario.settle_while_progressing();
+    scenario
 }
 
 /// Applies a generator, unless its result contradicts what earlier ones have chosen.
@@ -222,14 +221,46 @@ fn tenths(count: u64) -> Probability {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use cartwheel_core::Config;
+
     use super::*;
 
     #[test]
-    fn a_scenario_beyond_the_budget_says_that_it_may_lose_writes() {
-        for seed in 0..2_000 {
+    fn a_scenario_may_lose_writes_only_if_it_says_why() {
+        let mut conceding = 0;
+        for seed in 0..1_000 {
             let scenario = scenario(seed);
-            let gives_up_writes = scenario.expect.lost_writes_max.is_some();
-            assert!(scenario.is_within_budget() || gives_up_writes, "seed {seed}");
+            let says_so = ["exceed the budget", "keeps one value"]
+                .iter()
+                .any(|words| scenario.about.contains(words));
+            assert_eq!(scenario.expect.lost_writes_max.is_some(), says_so, "seed {seed}");
+            conceding += u32::from(says_so);
+        }
+        assert!((50..300).contains(&conceding), "{conceding}");
+    }
+
+    #[test]
+    fn every_setting_of_a_node_is_varied() {
+        let config = |seed| {
+            let scenario = scenario(seed);
+            scenario.node_config(scenario.first_ring().unwrap())
+        };
+        let configs = Vec::from_iter((0..400).map(config));
+
+        // The simulator sets this one at each start.
+        for setting in Config::SETTINGS
+            .iter()
+            .filter(|setting| setting.name != "is_new_cluster")
+        {
+            let values = BTreeSet::from_iter(configs.iter().map(setting.get));
+            let needed = if setting.is_optional && values.contains(&None) {
+                3
+            } else {
+                2
+            };
+            assert!(values.len() >= needed, "`{}` is only {values:?}", setting.name);
         }
     }
 

@@ -9,19 +9,20 @@ mod increments;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel_core::datatype::{
-    Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Mutation, Op, SetOp, State,
-};
+use cartwheel_core::{ClientOp, Key, Update, WriteOptions};
+use cartwheel_core::datatype::{Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Mutation, Op, SetOp, State};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Siblings, Value};
-use cartwheel_core::{ClientOp, Key, Update, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use self::increments::weight;
-use crate::scenario::faults::{Fault, FaultKind};
+use crate::scenario::faults::FaultKind;
 use crate::scenario::file::ScenarioFile;
+use crate::world::nemesis::Premise;
+
+
+pub use self::increments::weight;
 
 /// A set of entries, with one bit for each number.
 pub type Entries = u32;
@@ -58,8 +59,7 @@ pub fn keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
         return Vec::new();
     }
 
-    let keeps_siblings =
-        scenario.policy() == Policy::KeepSiblings && !scenario.all_faults().any(drops_siblings);
+    let keeps_siblings = !scenario.exceeds(Premise::Siblings);
     let bucket_type = scenario.all_faults().find_map(|fault| match &fault.kind {
         FaultKind::SetType { name, .. } => Some(name.as_bytes()),
         _ => None,
@@ -81,17 +81,6 @@ pub fn keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
         keys.push((key, if keeps_siblings { kind } else { None }));
     }
     keys
-}
-
-fn drops_siblings(fault: &Fault) -> bool {
-    match fault.kind {
-        FaultKind::SetProps {
-            allow_mult,
-            last_write_wins,
-            ..
-        } => allow_mult == Some(false) || last_write_wins == Some(true),
-        _ => false,
-    }
 }
 
 /// Returns the data types that several clients write.

@@ -51,7 +51,11 @@ impl Keyspace {
 
         let name = |number: u32| {
             let key = format!("{}-{number}", spec.kind.noun());
-            Key::new(spec.kind.bucket(number % spec.buckets).as_bytes(), key.as_bytes())
+            Key::typed(
+                spec.bucket_type(),
+                spec.kind.bucket(number % spec.buckets).as_bytes(),
+                key.as_bytes(),
+            )
         };
         let keys: Vec<Key> = (0..spec.keys).map(name).collect();
         let names = keys.iter().map(Key::to_string).collect();
@@ -79,7 +83,7 @@ impl Keyspace {
     /// Renames a key within its bucket. Does nothing if there is no such key.
     pub fn rename(&mut self, number: u32, name: &str) {
         if let Some(key) = self.keys.get_mut(number as usize) {
-            *key = Key::new(key.bucket(), name.as_bytes());
+            *key = Key::typed(key.bucket_type(), key.bucket(), name.as_bytes());
             self.names[number as usize] = key.to_string();
         }
     }

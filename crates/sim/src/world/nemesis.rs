@@ -6,6 +6,7 @@ mod aimed;
 mod budget;
 pub(crate) mod coinciding;
 mod follow_up;
+mod premises;
 
 use std::ops::RangeInclusive;
 
@@ -13,6 +14,7 @@ pub use self::budget::Budget;
 pub(crate) use self::budget::lossy_nodes;
 use self::budget::{NO_LOSS_LEFT, fewest_homes};
 use self::follow_up::FollowUp;
+pub(crate) use self::premises::Premise;
 use crate::scenario::faults::{DiskDamage, Fault, FaultKind, Stall, Trigger};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::{NemesisSpec, RandomFault};
@@ -479,6 +481,7 @@ impl Nemesis {
             node,
             FaultKind::SetProps {
                 bucket: 0,
+                of_type: false,
                 n_val: None,
                 node_confirms,
                 allow_mult: None,

@@ -17,6 +17,8 @@ use crate::workload::{Truth, WriteSet};
 pub struct Losses {
     keys: Lookup<(NodeId, Key), u64>,
     disks: BTreeMap<NodeId, u64>,
+    /// The keys of which a copy has vanished without a trace, which no real store allows.
+    pub wiped: BTreeSet<Key>,
     /// What each node's copy of a key contained when it was destroyed, and when that was.
     contents: Lookup<(NodeId, Key), Vec<(u64, Siblings)>>,
     /// When a fault last destroyed the saved cluster state of each node, but not its records.

@@ -137,9 +137,8 @@ impl KeyTombstones {
 
 #[cfg(test)]
 mod tests {
-    use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
     use super::*;
-
+    use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
 
     #[test]
     fn only_a_reaped_tombstone_and_what_it_had_superseded_are_optional() {

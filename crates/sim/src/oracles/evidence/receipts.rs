@@ -31,6 +31,10 @@ impl RememberedPuts {
         self.remembered.insert(request);
     }
 
+    pub fn remove(&mut self, request: RequestId) {
+        self.remembered.remove(&request);
+    }
+
     pub fn contains(&self, request: RequestId) -> bool {
         self.remembered.contains(&request)
     }

@@ -31,8 +31,10 @@ impl Repeats {
 
     /// Called after [`Self::on_dot`] if the request has stored a plain value.
     pub fn on_put(&mut self, key: &Key, request: RequestId, write: &Write, written_at: WallTime) {
-        // A read of an expired value gets no receipt.
-        if !self.is_applied_twice(request) && write.expiry == Expiry::NEVER {
+        // No receipt matches an attempt that has expired.
+        if write.expiry != Expiry::NEVER {
+            self.remembered.remove(request);
+        } else if !self.is_applied_twice(request) {
             self.remembered.insert(request);
         }
         self.remembered.on_attempt(key, request, written_at);

@@ -11,6 +11,7 @@ use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Status};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::excuses::Excuses;
+use crate::oracles::requests::may_have_props;
 use crate::oracles::requests::quorum::gets::PendingGet;
 use crate::oracles::requests::quorum::needs::{QuorumNeeds, needs_of};
 use crate::oracles::requests::quorum::refusals::Refusals;
@@ -117,7 +118,7 @@ impl RunningRequests {
     /// Records the `n_val` that a node has for `key`, and returns the lowest so far if that is below N.
     fn note_homes(&mut self, status: &Status<'_>, key: &Key) -> Option<u8> {
         let cluster = status.cluster();
-        if cluster.props.is_empty() || !status.serves() {
+        if !may_have_props(cluster, key) || !status.serves() {
             return None;
         }
 

@@ -107,12 +107,12 @@ impl Subscriber for InventoryOracle {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::oracles::evidence::Evidence;
     use crate::oracles::test_history::found_after;
     use crate::run::{Observers, Simulator};
     use crate::scenario::file::ScenarioFile;
     use crate::world::cluster_snapshot::ClusterSnapshot;
-    use super::*;
 
     /// Calls `test` at the end of a run in which the first `wiped` of three nodes lose their disks, with N = 2.
     fn after_wiping(wiped: u32, test: impl FnOnce(&mut InventoryOracle, &ClusterSnapshot<'_>)) {

@@ -221,11 +221,10 @@ fn has_begun_to_leave(cluster: &Cluster, node: NodeId) -> bool {
 mod tests {
     use cartwheel_core::ring::Ring;
 
+    use super::*;
     use crate::oracles::evidence::Evidence;
     use crate::oracles::evidence::losses::Losses;
     use crate::oracles::test_history::found_after;
-    use super::*;
-
 
     #[test]
     fn a_final_state_without_an_acknowledged_action_is_reported() {

@@ -87,7 +87,8 @@ impl RingStepOracle {
             Some(RingChange {
                 ring: ring.clone(),
                 began_ns: snapshot.at_ns,
-                has_props: cluster.is_some_and(|cluster| !cluster.props.is_empty()),
+                has_props: cluster
+                    .is_some_and(|cluster| !cluster.props.is_empty() || !cluster.types.is_empty()),
                 informed_members: BTreeSet::new(),
                 records: Vec::new(),
             })

@@ -38,6 +38,8 @@ pub struct SettingsOracle {
 #[derive(Debug)]
 struct Change {
     began_ns: u64,
+    /// The members at that time. It may get its majority before another joins.
+    members: Vec<NodeId>,
     /// Whether it needs no majority. Other changes may not know of it, so it is binding only at the end.
     is_forced: bool,
     outcome: Outcome,
@@ -75,6 +77,7 @@ impl Subscriber for SettingsOracle {
         self.in_flight.insert((node, request.call), index);
         self.changes.push(Change {
             began_ns: snapshot.at_ns,
+            members: status.cluster().active().collect(),
             is_forced: matches!(request.op, AdminOp::SetMetadata { base: None, .. }),
             outcome: Outcome::Unknown,
         });
@@ -153,7 +156,14 @@ impl Subscriber for SettingsOracle {
             }
         }
 
-        if 2 * unsaved.len() >= status.cluster().active().count() && self.state_lost_ns < Some(began_ns) {
+        let lacks_majority = |members: &[NodeId]| {
+            2 * members.iter().filter(|member| unsaved.contains(member)).count() >= members.len()
+        };
+        let members = Vec::from_iter(status.cluster().active());
+        if lacks_majority(&members)
+            && lacks_majority(&self.changes[index].members)
+            && self.state_lost_ns < Some(began_ns)
+        {
             let what = format!(
                 "{node} acknowledged a change that the disks of {} lacked",
                 join(&unsaved, ", ")

@@ -24,7 +24,7 @@ use crate::util::index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
-/// The number of hints delivered to one home at a time (`hint_batch_max`, which no scenario sets).
+/// The default of `hint_batch_max`.
 const PAGE_KEYS_MAX: u64 = 64;
 /// A pass may wait one second longer for its replies for each this many bytes of values, in case the link is slow.
 const PAGE_BYTES_PER_SECOND: u64 = 256 << 10;
@@ -34,6 +34,7 @@ const PAGE_BYTES_PER_SECOND: u64 = 256 << 10;
 pub struct DeliveryLimit {
     attempt_ns: u64,
     attempts: u64,
+    page_keys: u64,
     page_ns: u64,
     /// One second on the slowest clock.
     second_ns: u64,
@@ -86,6 +87,7 @@ impl DeliveryLimit {
         Self {
             attempt_ns,
             attempts,
+            page_keys: cluster.hint_batch_max.map_or(PAGE_KEYS_MAX, u64::from),
             page_ns: drifted(wait),
             second_ns: drifted(1_000_000_000),
             record_ns: drifted(record_ns),
@@ -98,7 +100,7 @@ impl DeliveryLimit {
     pub fn ns(self, keys: usize, page_bytes: u64, all: usize) -> u64 {
         self.attempts * self.attempt_ns
             + page_bytes * self.second_ns / PAGE_BYTES_PER_SECOND
-            + (keys as u64).div_ceil(PAGE_KEYS_MAX) * self.page_ns
+            + (keys as u64).div_ceil(self.page_keys.max(1)) * self.page_ns
             + (all as u64 * BACKGROUND_SHARE + BACKGROUND_QUEUE) * self.record_ns
     }
 }

@@ -35,6 +35,7 @@ use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::evidence::running_requests::{PendingPut, timeout_of};
 use crate::oracles::facts::{Forgotten, Reply, Scene, Subscriber};
 use crate::oracles::findings::found;
+use crate::oracles::requests::may_have_props;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
 use crate::workload::Truth;
@@ -374,7 +375,7 @@ fn check_n_in_force(
     let w = snapshot.process(node).config.w;
     let n = cluster.homes_per_get();
     let copies = answer.by.len();
-    if cluster.props.is_empty() && w.resolve(Quorum::Majority, n).is_ok_and(|w| copies < w.into()) {
+    if !may_have_props(cluster, key) && w.resolve(Quorum::Majority, n).is_ok_and(|w| copies < w.into()) {
         let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
         findings.add(Invariant::QuorumTruth, facts, || {
             let at = seconds(snapshot.at_ns);

@@ -11,6 +11,7 @@ use cartwheel_core::{ClientOp, ClientRequest, Condition, Key};
 use crate::oracles::facts::{Reply, Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::oracles::requested_needs;
+use crate::oracles::requests::may_have_props;
 use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
@@ -123,13 +124,13 @@ impl Subscriber for WinnerOracle {
                 losses.is_hit_since(since_ns, *node, &key) || losses.disk_lost_ns(*node).is_some()
             };
             let lost = nodes.filter(is_lost).count();
-            // A key with one home has no other disk.
-            if lost >= usize::from(old.n.min(2)) {
+            // A key with one home has no other disk, and a home that does not know of its loss votes twice.
+            if lost >= usize::from(old.n.min(2)) || (lost > 0 && losses.wiped.contains(&key)) {
                 findings.skip(Skip::DataLost);
             } else if old.n != new.n
                 && snapshot
                     .statuses()
-                    .any(|status| !status.cluster().props.is_empty())
+                    .any(|status| may_have_props(status.cluster(), &key))
             {
                 findings.skip(Skip::ClusterChanged);
             } else {

@@ -117,9 +117,8 @@ fn find_unknown_write(
 mod tests {
     use cartwheel_core::version::Context;
 
-    use crate::oracles::test_history::{TestHistory, dot, found_after, key, siblings, version};
     use super::*;
-
+    use crate::oracles::test_history::{TestHistory, dot, found_after, key, siblings, version};
 
     /// Checks a response that contains the second of three writes, and whose context covers `seen`. The
     /// second write superseded the first.

@@ -89,10 +89,9 @@ impl SiblingOracle {
 mod tests {
     use cartwheel_core::id::RequestId;
 
+    use super::*;
     use crate::oracles::evidence::Evidence;
     use crate::oracles::test_history::{TestHistory, dot, found_after, merge, siblings, version};
-    use super::*;
-
 
     fn check_siblings(is_revived: bool, is_applied_twice: bool) -> Vec<String> {
         let mut history = TestHistory::new(3);

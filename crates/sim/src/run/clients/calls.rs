@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::CallId;
+use cartwheel_core::membership::MetadataDigest;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::{Key, Needs};
 
@@ -29,6 +30,8 @@ pub(crate) struct Call {
     pub needs: Option<Needs>,
     /// The node's ring when the request arrived.
     pub ring: Option<Ring>,
+    /// The users and grants of the node when the request arrived.
+    pub metadata: Option<MetadataDigest>,
     pub is_get: bool,
     pub is_delete: bool,
     pub sent_ns: u64,

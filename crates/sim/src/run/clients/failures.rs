@@ -59,6 +59,9 @@ impl Simulator<'_> {
         if let Some(call) = self.calls.get_mut(request.call) {
             call.needs = Some(needs);
             call.ring = Some(ring.clone());
+            if self.scenario.workload.settings_every.is_some() {
+                call.metadata = Some(status.cluster().metadata_digest());
+            }
             // Requests that have been answered can still be waiting for replicas.
             if self.scenario.cluster.requests_max.is_some() {
                 let running = self
@@ -217,8 +220,8 @@ impl Simulator<'_> {
         homes.iter().all(|home| get.fillers.contains(home))
     }
 
-    /// Describes what the failed attempt needed. Returns `None` if that is unknown, for example because all
-    /// nodes are down.
+    /// Describes what the failed attempt needed. Returns `None` if nothing could have met it, or if that is unknown
+    /// because all nodes are down.
     pub fn failure_of(
         &self,
         call: &Call,
@@ -231,6 +234,18 @@ impl Simulator<'_> {
             .status()
             .or_else(|| nodes.iter().find_map(|process| process.status()))?;
         let cluster = status.cluster();
+
+        let is_inevitable = match error {
+            // A request that waits at a node must be authorized again when the users change.
+            Some(ClientError::NotAMember) => call
+                .metadata
+                .is_some_and(|digest| digest != cluster.metadata_digest()),
+            Some(ClientError::NoType) => !cluster.has_type(key.bucket_type()),
+            _ => false,
+        };
+        if is_inevitable {
+            return None;
+        }
 
         // If the bucket properties or the ring changed in the meantime, the node may have used either
         // version.

@@ -207,7 +207,7 @@ impl Listings {
                 listed: names
                     .iter()
                     .filter(|name| !name.starts_with(PREFIX.as_bytes()))
-                    .map(|name| Key::new(bucket, name).to_string())
+                    .map(|name| Key::typed(scenario.workload.bucket_type(), bucket, name).to_string())
                     .collect(),
                 found: found
                     .into_iter()
@@ -226,7 +226,7 @@ pub fn query(scenario: &ScenarioFile, number: u64) -> Query {
     let number = number % query_count(scenario);
     if number == u64::from(scenario.workload.buckets) {
         return Query::Buckets {
-            bucket_type: Bytes::from_static(Key::DEFAULT_TYPE),
+            bucket_type: Bytes::copy_from_slice(scenario.workload.bucket_type()),
         };
     }
     Query::Keys {

@@ -78,6 +78,9 @@ impl Simulator<'_> {
             if lose(&mut self.nodes[node].disk, &key) {
                 self.oracle
                     .on_state_destroyed(self.queue.now(), node, &key, &held);
+                if counter == Counter::KeyWipes {
+                    self.oracle.evidence.losses.wiped.insert(key.clone());
+                }
                 self.meter.count(counter);
                 strike = Ok(());
             }

@@ -1,20 +1,21 @@
 //! Simulated operators who change bucket properties and types, each at the node that the scenario specifies.
 
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 use cartwheel_core::bucket::{Bucket, Props, TypeError};
 use cartwheel_core::id::CallId;
 use cartwheel_core::membership::{Cluster, PlanError};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Key};
 
-use super::{Command, Console, Operator, RETRY_NS};
 use crate::report::Feature;
+use crate::scenario::{QuorumSpec, TypeStep};
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{QuorumSpec, TypeStep};
 use crate::util::index::NodeIndex;
 use crate::world::event_queue::{Event, Origin};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;
+use super::{Command, Console, Operator, RETRY_NS};
+
 
 #[derive(Debug)]
 pub(crate) struct SettingTask {
@@ -172,6 +173,7 @@ pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, 
     let op = match fault.kind {
         FaultKind::SetProps {
             bucket,
+            of_type,
             n_val,
             node_confirms,
             allow_mult,
@@ -184,10 +186,11 @@ pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, 
                 last_write_wins,
                 ..Props::default()
             };
-            set_props_op(scenario, bucket, props)
+            set_props_op(scenario, (!of_type).then_some(bucket), props)
         }
         FaultKind::SetQuorums {
             bucket,
+            of_type,
             r,
             w,
             pr,
@@ -207,7 +210,7 @@ pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, 
                 basic_quorum,
                 ..Props::default()
             };
-            set_props_op(scenario, bucket, props)
+            set_props_op(scenario, (!of_type).then_some(bucket), props)
         }
         FaultKind::ResetProps { bucket } => {
             let bucket = bucket_of(scenario, bucket);
@@ -217,7 +220,16 @@ pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, 
             ref name,
             step,
             node_confirms,
-        } => type_op(name, step, node_confirms),
+            write_once,
+        } => type_op(
+            name,
+            step,
+            Props {
+                node_confirms,
+                write_once,
+                ..Props::default()
+            },
+        ),
         _ => return None,
     };
     Some((NodeIndex::from_number(fault.target()), op))
@@ -226,22 +238,23 @@ pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, 
 pub fn bucket_of(scenario: &ScenarioFile, number: u32) -> Bucket {
     let name = scenario.workload.kind.bucket(number).into_bytes();
     Bucket {
-        bucket_type: Key::DEFAULT_TYPE.to_vec(),
+        bucket_type: scenario.workload.bucket_type().to_vec(),
         name,
     }
 }
 
-fn set_props_op(scenario: &ScenarioFile, bucket: u32, props: Props) -> AdminOp {
+/// Sets the properties of a bucket, or for `None`, of the type of all buckets.
+fn set_props_op(scenario: &ScenarioFile, bucket: Option<u32>, props: Props) -> AdminOp {
+    let Some(bucket) = bucket else {
+        let name = scenario.workload.bucket_type().to_vec();
+        return AdminOp::SetTypeProps { name, props };
+    };
     let bucket = bucket_of(scenario, bucket);
     AdminOp::SetProps { bucket, props }
 }
 
-fn type_op(name: &str, step: TypeStep, node_confirms: Option<u8>) -> AdminOp {
+fn type_op(name: &str, step: TypeStep, props: Props) -> AdminOp {
     let name = name.as_bytes().to_vec();
-    let props = Props {
-        node_confirms,
-        ..Props::default()
-    };
     match step {
         TypeStep::Create => AdminOp::CreateType { name, props },
         TypeStep::Activate => AdminOp::ActivateType { name },

@@ -211,6 +211,9 @@ fault_kinds! {
     SetProps on node {
         #[serde(default)]
         bucket: u32,
+        /// Whether the properties are those of `workload.bucket_type`, and so of all buckets.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        of_type: bool,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         n_val: Option<u8>,
         node_confirms: Option<u8>,
@@ -219,10 +222,13 @@ fault_kinds! {
     }: [SetsProps], format!("{node} changes the properties of bucket {bucket}");
     /// A member and its disk are destroyed, and an operator declares the member dead.
     Remove on node: [ChangesMembers, DestroysNodes, LosesData], format!("{node} is removed permanently");
-    /// An operator changes a bucket type, retrying until that succeeds. No workload key has this type, but
-    /// all nodes must learn about it.
-    SetType on node { name: String, step: TypeStep, node_confirms: Option<u8> }: [SetsType],
-        format!("{node} changes a bucket type");
+    /// An operator changes a bucket type, retrying until that succeeds.
+    SetType on node {
+        name: String,
+        step: TypeStep,
+        node_confirms: Option<u8>,
+        write_once: Option<bool>,
+    }: [SetsType], format!("{node} changes a bucket type");
     /// All nodes lose power at the same moment.
     PowerCut for lasts: [StopsCluster], "all nodes crash".into();
     /// All nodes lose power, and an operator restores each from its backup. The nodes in `empty` have no
@@ -260,6 +266,9 @@ fault_kinds! {
     SetQuorums on node {
         #[serde(default)]
         bucket: u32,
+        /// Whether the properties are those of `workload.bucket_type`, and so of all buckets.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        of_type: bool,
         r: Option<QuorumSpec>,
         w: Option<QuorumSpec>,
         pr: Option<QuorumSpec>,

@@ -194,6 +194,7 @@ shared_keys! {
     ledger_every: Option<Span>,
     ledger_writers: Option<u32>,
     settings_every: Option<Span>,
+bucket_type: Option<String>,
     routing: Option<Routing>,
     backoff: Option<Span>,
     backoff_max: Option<Span>,

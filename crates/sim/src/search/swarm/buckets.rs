@@ -2,12 +2,13 @@
 
 use cartwheel_core::Quorum;
 
-use super::pick;
-use crate::scenario::faults::{Fault, FaultKind};
-use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
-use crate::search::UNLIMITED_LOSSES;
+use crate::scenario::faults::{Fault, FaultKind, Trait, TypeStep};
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Stream;
+use crate::world::nemesis::Premise;
+use super::pick;
+
 
 /// For one seed in four, gives each bucket 1 to N homes at the start and makes membership changes more
 /// likely.
@@ -26,6 +27,7 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut ScenarioFile) {
             1,
             FaultKind::SetProps {
                 bucket,
+                of_type: false,
                 n_val,
                 node_confirms: None,
                 allow_mult: None,
@@ -47,13 +49,13 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut ScenarioFile) {
     }
 }
 
-/// For one seed in six, makes reads return only one value and lets forwarded writes arrive long after another
+/// For one seed in twenty, makes reads return only one value and lets forwarded writes arrive long after another
 /// node has applied them. Half of these seeds have exact clocks, so a client's writes must stay in order even
 /// if it does not read between them. These buckets lose concurrent writes.
 pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let late_links = pick(stream, &[2, 8]);
     let has_exact_clocks = stream.below(2) == 0;
-    if stream.below(6) != 0 {
+    if stream.below(20) != 0 {
         return;
     }
 
@@ -63,13 +65,13 @@ pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut ScenarioFile) {
             1,
             FaultKind::SetProps {
                 bucket: 0,
+                of_type: false,
                 n_val: None,
                 node_confirms: None,
                 allow_mult: Some(false),
                 last_write_wins: None,
             },
         ));
-        scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
     }
 
     if let Some(nemesis) = &mut scenario.nemesis {
@@ -99,10 +101,44 @@ pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut ScenarioFile) {
         scenario.fault.push(change);
     }
     scenario.fault.sort_by_key(|fault| fault.at);
+}
 
-    if scenario.fault.iter().any(keeps_one_value) {
-        scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
+/// For one in three of the seeds that set properties of plain values, and for a few others, gives the buckets a type.
+/// Half of the changes then go to the type.
+pub(super) fn draw_type(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let sets_props = scenario.fault.iter().any(|fault| fault.has(Trait::SetsProps));
+    // Nobody would create the type again after a loss, and it does not inherit the cluster's policy.
+    let is_suitable = !scenario.exceeds(Premise::Budget)
+        && !scenario
+            .all_faults()
+            .any(|fault| fault.has(Trait::RollsBack) || fault.has(Trait::SetsType))
+        && !scenario.cluster.last_write_wins
+        && scenario.nemesis.is_some()
+        && !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    if stream.below(if sets_props { 3 } else { 20 }) != 0 || !is_suitable {
+        return;
     }
+
+    for fault in &mut scenario.fault {
+        if let FaultKind::SetProps { of_type, .. } | FaultKind::SetQuorums { of_type, .. } = &mut fault.kind {
+            *of_type = stream.below(2) == 0;
+        }
+    }
+    let write_once = (stream.below(12) == 0).then_some(true);
+    let steps = [(TypeStep::Create, write_once), (TypeStep::Activate, None)].map(|(step, write_once)| {
+        Fault::on(
+            Span::default(),
+            1,
+            FaultKind::SetType {
+                name: "typed".into(),
+                step,
+                node_confirms: None,
+                write_once,
+            },
+        )
+    });
+    scenario.fault.splice(..0, steps);
+    scenario.workload.bucket_type = Some("typed".into());
 }
 
 /// For one seed in five, has administrators change users and properties throughout the run.
@@ -113,19 +149,6 @@ pub(super) fn draw_administrators(stream: &mut Stream, scenario: &mut ScenarioFi
     if stream.below(5) == 0 && is_possible {
         scenario.workload.settings_every = Some(Span::from_ms(scenario.duration.ns() / 1_000_000 / changes));
     }
-}
-
-/// Returns whether `fault` makes a bucket keep only one value, and so lose concurrent writes.
-fn keeps_one_value(fault: &Fault) -> bool {
-    let FaultKind::SetProps {
-        allow_mult,
-        last_write_wins,
-        ..
-    } = &fault.kind
-    else {
-        return false;
-    };
-    *allow_mult == Some(false) || *last_write_wins == Some(true)
 }
 
 fn draw_change(stream: &mut Stream, scenario: &ScenarioFile, at: Span) -> Fault {
@@ -139,6 +162,7 @@ fn draw_change(stream: &mut Stream, scenario: &ScenarioFile, at: Span) -> Fault 
             node,
             FaultKind::SetProps {
                 bucket,
+                of_type: false,
                 n_val,
                 node_confirms: None,
                 allow_mult,
@@ -158,6 +182,7 @@ fn draw_change(stream: &mut Stream, scenario: &ScenarioFile, at: Span) -> Fault 
             node,
             FaultKind::SetQuorums {
                 bucket,
+                of_type: false,
                 r: draw_quorum(stream, n, 2),
                 w: draw_quorum(stream, n, 2),
                 pr: draw_quorum(stream, n, 4),

@@ -125,6 +125,7 @@ fn draw_event(stream: &mut Stream, scenario: &mut ScenarioFile, at: Span, node: 
             node,
             FaultKind::SetProps {
                 bucket: 0,
+                of_type: false,
                 n_val: Some(stream.between(1, cluster.n.into()) as u8),
                 node_confirms: None,
                 allow_mult: None,

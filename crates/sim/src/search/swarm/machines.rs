@@ -6,7 +6,6 @@ use super::{add_within_budget, has_only_random_faults, pick};
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClockSpec, DiskSpec, KindSpec, Latency, Span};
-use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
 pub(super) fn draw_disk(stream: &mut Stream) -> DiskSpec {
@@ -59,8 +58,7 @@ pub(super) fn draw_clock(stream: &mut Stream) -> ClockSpec {
 /// Sometimes sets a coarse clock, and sometimes last-write-wins. All replicas must then lose the same writes.
 pub(super) fn draw_clock_use(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.clock.tick = Span::from_ms(pick(stream, &[0, 0, 16, 1_000]));
-    scenario.cluster.last_write_wins = stream.below(8) == 0;
-    scenario.expect.lost_writes_max = scenario.cluster.last_write_wins.then_some(UNLIMITED_LOSSES);
+    scenario.cluster.last_write_wins = stream.below(20) == 0;
 }
 
 /// For half of the runs with last-write-wins, makes the clocks coarse and equal, so that concurrent writes tie.

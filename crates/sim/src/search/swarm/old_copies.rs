@@ -11,7 +11,6 @@ use super::{pick, tenths};
 use crate::scenario::faults::{Fault, FaultKind, Trait, Trigger};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, RequestMix, Span};
-use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
 /// A node restarts on a stale disk while it is cut off, and only then accepts writes with W = 1. It may
@@ -162,9 +161,6 @@ fn draw_returns(stream: &mut Stream, scenario: &mut ScenarioFile, at_ms: u64) {
 
     // The disks are lost at once, so a write survives only if all its homes have it, and one of them is spared.
     set_w(scenario, Span::from_ms(2_300), nodes, n);
-    if hit >= n.into() {
-        scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
-    }
 
     let at = Span::from_ms(at_ms);
     if hit > 1 && stream.below(3) == 0 {
@@ -323,7 +319,6 @@ pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut ScenarioFile) {
     cluster.w = one;
 
     scenario.nemesis = None;
-    scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
 }
 
 /// Adds disk failures, and crashes at chosen protocol steps, to the histories with a stale disk.
@@ -488,6 +483,7 @@ fn set_w(scenario: &mut ScenarioFile, at: Span, node: u32, w: u8) {
             node,
             FaultKind::SetQuorums {
                 bucket,
+                of_type: false,
                 r: None,
                 w: Some(QuorumSpec(Quorum::Count(w))),
                 pr: None,

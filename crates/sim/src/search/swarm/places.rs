@@ -1,11 +1,10 @@
 //! Random zones with their clients, latencies per kind of message, explicit homes, and read policies.
 
-use cartwheel_core::Quorum;
-
-use super::pick;
-use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Span, ZoneSpec};
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Stream;
+use super::pick;
+
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(3) == 0 {
@@ -53,12 +52,11 @@ fn draw_zones(stream: &mut Stream, scenario: &mut ScenarioFile) {
         .collect();
 
     let min = Span::from_ms(pick(stream, &[0, 2, 10, 25]));
-    // With the short timeout of a large cluster, no reply from a distant zone would ever arrive in time. A
-    // longer timeout is no better if a get needs a second node, the one-way latency is at least the timeout,
-    // and one late reply causes a suspicion. The README documents this limit.
+    // With the short timeout of a large cluster, no reply from a distant zone would ever arrive in time. Nor may a
+    // single round trip make a node suspect another.
     let cluster = &scenario.cluster;
     let is_too_far = cluster.replica_timeout < Span::from_ms(20)
-        || (cluster.r.0 != Quorum::Count(1) && cluster.replica_timeout <= min && cluster.suspect_after == 1);
+        || (cluster.replica_timeout.ns() <= 2 * min.ns() && cluster.suspect_after == 1);
     let min = if is_too_far {
         min.min(Span::from_ms(2))
     } else {

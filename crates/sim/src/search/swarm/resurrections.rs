@@ -1,12 +1,13 @@
 //! Settings and faults that make deleted records likely to come back.
 
-use super::faults::ensure_nemesis;
-use super::small_limits::is_light;
-use super::{has_only_random_faults, pick, tenths};
+use crate::scenario::{KindSpec, Latency, Probability, Span};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::NemesisSpec;
-use crate::scenario::{KindSpec, Latency, Probability, Span};
 use crate::streams::Stream;
+use crate::world::nemesis::Premise;
+use super::{has_only_random_faults, pick, tenths};
+use super::faults::ensure_nemesis;
+use super::small_limits::is_light;
 
 /// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap
 /// tombstones early, disks lose records, and links deliver repairs after the tombstones that would supersede
@@ -37,7 +38,7 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
     let every = Span::from_ms(stream.between(50, 300));
     let wipe_key = pick(stream, &[1, 3]);
     let late_link = pick(stream, &[1, 3]);
-    let shows_one_value = scenario.expect.lost_writes_max.is_some_and(|lost| lost > 0);
+    let shows_one_value = scenario.exceeds(Premise::Siblings);
     if stream.below(12) != 0 || shows_one_value {
         return;
     }
@@ -61,7 +62,7 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
 /// For some runs of carts, reaps early and delivers writes and repairs again much later, to nodes that restart often. A
 /// node must reject those, although it has forgotten which keys it agreed to reap.
 pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut ScenarioFile) {
-    let shows_one_value = scenario.expect.lost_writes_max.is_some_and(|lost| lost > 0);
+    let shows_one_value = scenario.exceeds(Premise::Siblings);
     let is_suitable = matches!(scenario.workload.kind, KindSpec::Cart { .. })
         && !shows_one_value
         && scenario.cluster.read_repair

@@ -21,6 +21,9 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     cluster.leave_wait = time(&[200, 2_000]);
     cluster.handoff_batch_max = sometimes(stream, &[1, 3]);
     cluster.requests_max = sometimes(stream, &[2, 8]);
+    cluster.hint_batch_max = sometimes(stream, &[1, 3]);
+    cluster.storage_inflight_max = sometimes(stream, &[64, 256]);
+    cluster.expiry_interval = sometimes(stream, &[100, 3_000]).map(Span::from_ms);
 }
 
 fn sometimes<T: Copy>(stream: &mut Stream, choices: &[T]) -> Option<T> {

@@ -44,6 +44,41 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     }
 }
 
+/// Gives half of the histories that were written for one shape of cluster another: more members, another N or W, or
+/// zones.
+pub(super) fn vary(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let is_scripted = scenario
+        .all_faults()
+        .any(|fault| fault.has(Trait::BringsOldData) || fault.has(Trait::RollsBack));
+    let cluster = &mut scenario.cluster;
+    let is_suitable =
+        is_scripted && cluster.nodes > 2 && cluster.homes.is_empty() && scenario.zone.is_empty();
+    if stream.below(2) != 0 || !is_suitable {
+        return;
+    }
+
+    // The spares come after the founding members.
+    let founders = cluster.nodes;
+    let added = pick(stream, &[0, 1, 3]);
+    cluster.nodes += added;
+    scenario.fault.retain_mut(|fault| {
+        fault.retain_nodes(|node| Some(if node > founders { node + added } else { node }))
+    });
+    cluster.zones = pick(stream, &[0, 2, 3]);
+
+    // Data types have no limit on lost writes that could allow for a smaller quorum.
+    let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    let raises_n = scenario
+        .fault
+        .iter()
+        .any(|fault| matches!(fault.kind, FaultKind::RaiseN { .. }));
+    if !has_data_types && !raises_n {
+        cluster.n = stream.between(2, cluster.nodes.min(5).into()) as u8;
+        cluster.r = QuorumSpec(pick(stream, &[Quorum::One, Quorum::Majority]));
+        cluster.w = QuorumSpec(pick(stream, &[Quorum::Majority, Quorum::All]));
+    }
+}
+
 pub(super) fn has_rollback(scenario: &ScenarioFile) -> bool {
     scenario.fault.iter().any(|fault| fault.has(Trait::RollsBack))
 }

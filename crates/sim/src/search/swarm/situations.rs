@@ -2,17 +2,15 @@
 
 use cartwheel_core::Quorum;
 
+use crate::scenario::{ArrivalSpec, ExpectSpec, KindSpec, Latency, ListingSpec, PopularitySpec, QuorumSpec, Span, WorkloadSpec};
+use crate::scenario::faults::{Fault, FaultKind};
+use crate::scenario::file::ScenarioFile;
+use crate::streams::Stream;
+use super::{pick, tenths};
 use super::old_copies::draw_unreplicated_writes;
 use super::service::draw_plain_cluster;
 use super::shapes::speed_up;
-use super::{allow_outage, pick, tenths};
-use crate::scenario::faults::{Fault, FaultKind};
-use crate::scenario::file::ScenarioFile;
-use crate::scenario::{
-    ArrivalSpec, ExpectSpec, KindSpec, Latency, ListingSpec, PopularitySpec, QuorumSpec, Span, WorkloadSpec,
-};
-use crate::search::UNLIMITED_LOSSES;
-use crate::streams::Stream;
+
 
 /// Replaces the scenario by each of the situations for one seed in eighty.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
@@ -38,7 +36,6 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
 
     situation(stream, scenario);
     scenario.fault.sort_by_key(|fault| fault.at);
-    allow_outage(scenario);
 }
 
 /// Returns a workload of `rate` visits a second, of which `read_tenths` only read.
@@ -151,7 +148,6 @@ fn draw_incomplete_copies(stream: &mut Stream, scenario: &mut ScenarioFile) {
         ..registers(60, 60.0, 9)
     };
     scenario.disk.read = slow_reads(20, 0.5);
-    scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
 
     let cluster = &mut scenario.cluster;
     cluster.n = pick(stream, &[2, 2, 3]);

@@ -70,6 +70,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
             5,
             FaultKind::SetProps {
                 bucket: 0,
+                of_type: false,
                 n_val: None,
                 node_confirms: Some(1),
                 allow_mult: None,
@@ -112,6 +113,7 @@ fn draw_losses(stream: &mut Stream, at: Span, lasts: Span) -> Vec<Fault> {
             node,
             FaultKind::SetProps {
                 bucket: 0,
+                of_type: false,
                 n_val: Some(3),
                 node_confirms: None,
                 allow_mult: None,

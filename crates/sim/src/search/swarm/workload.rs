@@ -103,7 +103,7 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut ScenarioFile, w
     };
 
     scenario.cluster.last_write_wins = false;
-    scenario.expect.lost_writes_max = None;
+
     // Data type keys are in buckets of other bucket types, which these faults do not change.
     scenario
         .fault
@@ -242,6 +242,7 @@ pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut ScenarioFile) {
                 1,
                 FaultKind::SetType {
                     name: "ledger".into(),
+                    write_once: None,
                     step,
                     node_confirms: None,
                 },
@@ -253,6 +254,7 @@ pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut ScenarioFile) {
             stream.between(1, scenario.cluster.nodes.into()) as u32,
             FaultKind::SetType {
                 name: "ledger".into(),
+                write_once: None,
                 step: TypeStep::Update,
                 node_confirms: Some(1),
             },

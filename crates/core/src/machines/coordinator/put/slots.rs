@@ -49,7 +49,7 @@ struct Slot {
     is_settled: bool,
     /// The node whose copy counts towards W.
     voter: Option<NodeId>,
-    /// Whether no more replies are expected, because a node has stored the write, or `node` has rejected it.
+    /// Whether no more replies are expected, because a node has stored the write, or it was rejected.
     has_replied: bool,
 }
 
@@ -291,7 +291,9 @@ impl Slots {
         if !self.refusals.contains(&node) {
             self.refusals.push(node);
         }
-        for slot in self.slots.iter_mut().filter(|slot| slot.node == node) {
+        // A home can reject the write after it was given up on, and then nothing more will come for its slot.
+        let is_decided = |slot: &&mut Slot| slot.node == node || (slot.home == node && slot.is_settled);
+        for slot in self.slots.iter_mut().filter(is_decided) {
             slot.has_replied = true;
         }
     }

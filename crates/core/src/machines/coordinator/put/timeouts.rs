@@ -311,12 +311,16 @@ impl Put {
 
     fn needs_other_coordinator(&self, cx: &Cx) -> bool {
         let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
-        !self.request.is_last_resort
-            && (cx.storage_is_stalled() || self.is_urgent(cx))
-            && cx
-                .preference_list(&self.request.key, self.request.needs.n)
-                .nodes()
-                .iter()
-                .any(is_available)
+        if self.request.is_last_resort || !(cx.storage_is_stalled() || self.is_urgent(cx)) {
+            return false;
+        }
+
+        let list = cx.preference_list(&self.request.key, self.request.needs.n);
+        let candidates = if self.request.needs_complete_home() {
+            list.homes()
+        } else {
+            list.nodes()
+        };
+        candidates.iter().any(is_available)
     }
 }

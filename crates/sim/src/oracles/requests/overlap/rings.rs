@@ -124,10 +124,10 @@ pub(super) fn find_gap(reader: &Ring, writer: &Ring, n: u8) -> Option<Partition>
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::oracles::evidence::Evidence;
     use crate::oracles::facts::Subscriber;
     use crate::oracles::test_history::{TestHistory, found_after};
-    use super::*;
 
     #[test]
     fn only_a_restored_disk_excuses_an_earlier_ring() {
