@@ -16,6 +16,7 @@ import sys
 import tempfile
 import time
 from collections import Counter
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from itertools import groupby
@@ -89,9 +90,16 @@ def build() -> Path:
     return Path(shutil.move(TARGET / "quick/cartwheel-lab", folder / "cartwheel"))
 
 
+def export(binary: Path, llvm: Path, raw_profiles: list[Path], sources: Iterable[Path]) -> str:
+    profile = raw_profiles[0].with_name("merged")
+    output_of(llvm / "llvm-profdata", "merge", "--sparse", *raw_profiles, "-o", profile)
+    options = ["--format=lcov", "--skip-branches", "--num-threads=1", f"--instr-profile={profile}"]
+    return output_of(llvm / "llvm-cov", "export", *options, binary, *sources)
+
+
 def run_group(binary: Path, llvm: Path, seeds: range) -> Reach:
     with tempfile.TemporaryDirectory() as folder:
-        raw, profile = Path(folder, "raw"), Path(folder, "profile")
+        raw = Path(folder, "raw")
         command = [str(binary), "fuzz", "--seeds", f"{seeds.start}..{seeds.stop}", "--threads", "1", "--digests"]
         ended = subprocess.run(
             command, env={"LLVM_PROFILE_FILE": str(raw)}, capture_output=True, text=True, check=False
@@ -99,9 +107,7 @@ def run_group(binary: Path, llvm: Path, seeds: range) -> Reach:
         if ended.returncode != 0:
             print(f"`cartwheel {' '.join(command[1:-3])}` exits with {ended.returncode}", file=sys.stderr)
 
-        output_of(llvm / "llvm-profdata", "merge", "--sparse", raw, "-o", profile)
-        options = ["--format=lcov", "--skip-branches", "--num-threads=1", f"--instr-profile={profile}"]
-        lcov = output_of(llvm / "llvm-cov", "export", *options, binary, *(ROOT / folder for folder in FOLDERS))
+        lcov = export(binary, llvm, [raw], [ROOT / folder for folder in FOLDERS])
     return parse_lcov(lcov, len(seeds))
 
 

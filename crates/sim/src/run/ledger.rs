@@ -84,6 +84,8 @@ enum Step {
     Writing {
         features: u64,
     },
+        /// A touch is in flight. It prolongs only entries that may expire anyway, so its outcome changes no claim.
+    Touching,
     /// The owner has deleted its key, and imports it again once a home has no tombstone, or at `until_ns`.
     AwaitingReaping {
         until_ns: u64,
@@ -102,7 +104,8 @@ enum Choice {
     ImportFromOtherCluster,
     Export,
     Delete,
-    Remove,
+        Remove,
+    Touch,
     Write,
     /// A write without a preceding get, and so with an empty context.
     BlindWrite,
@@ -207,7 +210,7 @@ impl Owner {
         self.sent.as_ref().is_some_and(|sent| sent.request.call == call)
     }
 
-    fn choose(&mut self) -> Choice {
+    fn choose(&mut self, has_expiry: bool) -> Choice {
         // Every choice consumes one number of the stream, even if it is forced.
         let roll = self.stream.below(40);
         if let Step::AwaitingReaping { until_ns } = self.step {
@@ -230,7 +233,8 @@ impl Owner {
             0..16 => Choice::Export,
             16..23 => Choice::Delete,
             23..27 if matches!(self.kind, Some(Kind::Set | Kind::Map)) => Choice::Remove,
-            23..31 => Choice::Write,
+                        27..33 if has_expiry => Choice::Touch,
+ 23..31 => Choice::Write,
             _ => Choice::BlindWrite,
         }
     }
@@ -379,7 +383,7 @@ impl Simulator<'_> {
         let process = &self.nodes[node];
         let Some(status) = process.status() else { return };
 
-        let choice = owner.choose();
+        let choice = owner.choose(self.scenario.expiry.is_some());
         let import = || {
             let target = status.import_target(&owner.key, process.clock.read(self.queue.now()));
             let homes = target.homes_to_read();
@@ -418,7 +422,12 @@ impl Simulator<'_> {
             Choice::Export => Task::Export,
             Choice::Delete => Task::Delete,
             Choice::Remove => Task::Remove,
-            Choice::Write => Task::Write,
+            Choice::Touch => {
+let options = WriteOptions { ttl: Some(3), ..WriteOptions::default() };
+self.send_ledger_request(index, node, Step::Touching, None, ClientOp::Touch(options));
+return;
+}
+Choice::Write => Task::Write,
             Choice::BlindWrite => {
                 let unread = Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new());
                 self.finish_ledger_task(index, node, Task::Write, &unread);

@@ -130,7 +130,7 @@ impl<'a> ClusterSnapshot<'a> {
         };
 
         let cluster = status.cluster();
-        if cluster.props.is_empty() {
+        if cluster.props.is_empty() && cluster.types.is_empty() {
             cluster.homes_per_key()
         } else {
             status.effective_props_of_key(key).n

@@ -5,10 +5,10 @@
 //! happen.
 
 use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::{Input, Key, Output, Update};
 use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::message::{Message, ReapMessage, ReplicaMessage};
 use cartwheel_core::storage::StorageOp;
-use cartwheel_core::{Input, Key, Output, Update};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
@@ -18,6 +18,8 @@ use crate::oracles::versions::dots::NodeStart;
 use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
 
 #[derive(Debug, Default)]
 pub struct FenceOracle {
@@ -87,9 +89,24 @@ impl Subscriber for FenceOracle {
             Output::Send {
                 to,
                 message: Message::Reap(ReapMessage::Agree { op, keys, .. }),
-            } => self.on_agreement(snapshot.at_ns, node, *to, *op, keys),
+            } => {
+self.on_agreement(snapshot.at_ns, node, *to, *op, keys);
+check_no_put(snapshot, node, keys, findings);
+}
             _ => {}
         }
+    }
+}
+
+/// A running put may still send or hint its old state, and would do so under the new fence.
+fn check_no_put(snapshot: &ClusterSnapshot<'_>, node: NodeId, keys: &[Key], findings: &mut Findings) {
+    let Some(status) = snapshot.status(node) else { return };
+    if let Some(key) = keys.iter().find(|key| status.has_put(key)) {
+        let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+        findings.add(Invariant::DurableAck, facts, || {
+            let at = seconds(snapshot.at_ns);
+            format!("{node} agreed to reap {key} at {at}, while it still coordinated a put of it")
+        });
     }
 }
 

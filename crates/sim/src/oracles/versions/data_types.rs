@@ -14,7 +14,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Violation, ViolationKind};
-use cartwheel_core::Key;
+use cartwheel_core::{Answer, Key};
 use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::replica::{Write, WriteContent};
@@ -22,11 +22,9 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::version::{Dot, Siblings, Value, Version, VersionVector};
 use cartwheel_spec::{History, Wrong};
 
-use self::history::{Execution, HistoryBuilder};
-use self::lineage::Lineage;
-use super::merged;
 use crate::oracles::Findings;
 use crate::oracles::evidence::destroyed_writes::HitKeys;
+use crate::oracles::evidence::running_requests::PendingPut;
 use crate::oracles::facts::{Forgotten, NewDot, Scene, Subscriber};
 use crate::oracles::updates::coordinator_time;
 use crate::scenario::file::ScenarioFile;
@@ -35,6 +33,11 @@ use crate::util::index::KeyIndex;
 use crate::workload::changes::{Change, Effect, effect, has_seen};
 use crate::workload::log::text;
 use crate::world::cluster_snapshot::ClusterSnapshot;
+use self::history::{Execution, HistoryBuilder};
+use self::lineage::Lineage;
+use super::merged;
+
+
 
 #[derive(Debug, Default)]
 pub struct DataTypeOracle {
@@ -44,6 +47,8 @@ pub struct DataTypeOracle {
     settings: History,
     /// Whether all homes of a key must hold the same value at the end.
     converges: bool,
+        /// The updates that a node has acknowledged, although the client may not know that yet.
+    answered: BTreeSet<RequestId>,
     /// The updates whose last copy a fault destroyed.
     pub destroyed: BTreeSet<RequestId>,
     /// `None` if nothing expires in this scenario.
@@ -74,6 +79,12 @@ impl Subscriber for DataTypeOracle {
         }
     }
 
+        fn put_answered(&mut self, _: Scene<'_>, _: NodeId, put: &PendingPut, _: &Answer) {
+        if self.executions.contains_key(&put.request) {
+            self.answered.insert(put.request);
+        }
+    }
+
     fn copies_lost(&mut self, Scene { snapshot, .. }: Scene<'_>, hit: &HitKeys) {
         self.on_copies_lost(snapshot, |key| hit.contains(key));
     }
@@ -87,7 +98,8 @@ impl Subscriber for DataTypeOracle {
     fn forgotten(&mut self, scene: Scene<'_>, old: &Forgotten<'_>) {
         self.executions
             .retain(|request, _| !old.changes.contains(request));
-        scene.findings.count(Invariant::Merged, old.changes.len());
+        self.answered.retain(|request| !old.changes.contains(request));
+scene.findings.count(Invariant::Merged, old.changes.len());
     }
 
     fn ended(
@@ -133,7 +145,7 @@ impl DataTypeOracle {
     /// Called when a fault destroys copies of the keys that satisfy `is_hit`.
     pub fn on_copies_lost(&mut self, snapshot: &ClusterSnapshot<'_>, is_hit: impl Fn(&Key) -> bool) {
         for (change, key) in snapshot.truth.changes() {
-            if !change.is_acked || !is_hit(key) {
+            if !(change.is_acked || self.answered.contains(&change.request)) || !is_hit(key) {
                 continue;
             }
 

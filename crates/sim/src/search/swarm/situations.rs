@@ -3,13 +3,16 @@
 use cartwheel_core::Quorum;
 
 use crate::scenario::{ArrivalSpec, ExpectSpec, KindSpec, Latency, ListingSpec, PopularitySpec, QuorumSpec, Span, WorkloadSpec};
+use crate::scenario::ExpirySpec;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
+use crate::scenario::TypeSpec;
 use crate::streams::Stream;
 use super::{pick, tenths};
 use super::old_copies::draw_unreplicated_writes;
 use super::service::draw_plain_cluster;
 use super::shapes::speed_up;
+
 
 
 /// Replaces the scenario by each of the situations for one seed in eighty.
@@ -19,7 +22,9 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
         draw_slow_transfers,
         draw_failing_receivers,
         draw_incomplete_copies,
-        draw_rival_operators,
+                draw_rival_operators,
+ draw_missed_renewals, draw_early_removes, draw_unreachable_homes, draw_clock_leaps, draw_lingering_puts,
+
     ];
     let Some(situation) = situations.get(stream.index(80)) else {
         return;
@@ -52,6 +57,10 @@ fn registers(keys: u32, rate: f64, read_tenths: u64) -> WorkloadSpec {
     }
 }
 
+fn cut(side: Vec<u32>, from_ms: u64, until_ms: u64) -> Fault {
+    Fault::lasting(Span::from_ms(from_ms), Span::from_ms(until_ms - from_ms), FaultKind::Partition { side })
+}
+
 fn slow_reads(median_ms: u64, sigma: f64) -> Latency {
     Latency::LogNormal {
         median: Span::from_ms(median_ms),
@@ -75,13 +84,8 @@ fn draw_listings_across_a_cut(stream: &mut Stream, scenario: &mut ScenarioFile) 
     });
 
     let lasts_ms = stream.between(800, 2_400);
-    scenario.fault.push(Fault::lasting(
-        Span::from_ms(200),
-        Span::from_ms(lasts_ms),
-        FaultKind::Partition {
-            side: vec![stream.between(1, scenario.cluster.nodes.into()) as u32],
-        },
-    ));
+    let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
+scenario.fault.push(cut(vec![node], 200, 200 + lasts_ms));
     scenario.duration = Span::from_ms(lasts_ms + 500);
 }
 
@@ -192,15 +196,100 @@ fn draw_rival_operators(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let mut soon = || Span::from_ms(cut_ms + stream.between(50, 800));
     scenario.fault = vec![
         Fault::on(Span::from_ms(500), newcomer, FaultKind::Join),
-        Fault::lasting(
-            Span::from_ms(cut_ms),
-            Span::from_ms(1_500),
-            FaultKind::Partition {
-                side: vec![1, newcomer],
-            },
-        ),
+        cut(vec![1, newcomer], cut_ms, cut_ms + 1_500),
         Fault::on(soon(), 1, FaultKind::Leave),
         Fault::on(soon(), 3, FaultKind::Leave),
     ];
     scenario.duration = Span::from_ms(3_000);
+}
+
+/// One node after the other is cut off for longer than values live, while clients renew them on the other nodes.
+fn draw_missed_renewals(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.workload = WorkloadSpec {
+        ledger_every: Some(Span::from_ms(120)),
+        ..registers(4, 5.0, 5)
+    };
+    scenario.expiry = Some(ExpirySpec { bucket_ttl: 0, write_ttls: vec![1] });
+    scenario.cluster.expiry_interval = Some(Span::from_ms(100));
+
+    let mut at_ms = 0;
+    for node in 1..=3 {
+        let from_ms = at_ms + stream.between(500, 900);
+        at_ms = from_ms + stream.between(1_000, 1_500);
+        scenario.fault.push(cut(vec![node], from_ms, at_ms));
+    }
+    scenario.duration = Span::from_ms(at_ms + 200);
+}
+
+/// Nodes are cut off one by one, and return in the same order. Clients read on one side and remove on another, so
+/// the elements that a remove has seen reach it in instalments.
+fn draw_early_removes(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.workload = WorkloadSpec {
+        kind: KindSpec::DataTypes {
+            of: pick(stream, &[TypeSpec::Set, TypeSpec::Map]),
+            read: tenths(0),
+            remove: tenths(5),
+        },
+        ..registers(6, 120.0, 0)
+    };
+    let cluster = &mut scenario.cluster;
+    cluster.nodes = 3;
+    cluster.r = QuorumSpec(Quorum::One);
+    cluster.w = QuorumSpec(Quorum::One);
+
+    let step_ms = stream.between(500, 900);
+    scenario.fault = vec![cut(vec![1], 100, 3 * step_ms), cut(vec![2], step_ms, 4 * step_ms)];
+    scenario.duration = Span::from_ms(4 * step_ms + 100);
+}
+
+/// The small side of a partition has no home of many keys, but enough fallbacks for a quorum.
+fn draw_unreachable_homes(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.workload = WorkloadSpec {
+        preload: Some(40),
+        ..registers(40, 60.0, 9)
+    };
+    let cluster = &mut scenario.cluster;
+    cluster.nodes = 7;
+    cluster.n = pick(stream, &[2, 3]);
+    cluster.r = QuorumSpec(pick(stream, &[Quorum::One, Quorum::Majority]));
+
+    let first = stream.between(1, 6) as u32;
+    scenario.fault.push(cut(vec![first, first + 1], 200, 2_000));
+    scenario.duration = Span::from_ms(2_000);
+}
+
+/// A clock leaps past the lease, so its node asks the others whether it was resumed from a snapshot. Requests must
+/// wait for the answer, and succeed at their first attempt.
+fn draw_clock_leaps(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    const DAY_MS: i64 = 86_400_000;
+
+    scenario.workload = WorkloadSpec {
+        retries: 0,
+        ..registers(20, 150.0, 5)
+    };
+    let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
+    for leap in 1..=5 {
+        let at = Span::from_ms(200 * leap);
+        scenario.fault.push(Fault::on(at, node, FaultKind::ClockJump { by_ms: 30 * DAY_MS }));
+    }
+    scenario.expect.availability_min = tenths(10);
+    scenario.duration = Span::from_ms(1_200);
+}
+
+/// The replies of one home are lost, so puts linger while later deletes of their keys are ready to be reaped.
+fn draw_lingering_puts(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.workload = WorkloadSpec {
+        delete: tenths(6),
+        ..registers(20, 60.0, 0)
+    };
+    let cluster = &mut scenario.cluster;
+    cluster.replica_timeout = Span::from_ms(250);
+    cluster.reap_after = Span::from_ms(stream.between(10, 50));
+    cluster.tombstone_retention = None;
+
+    let from = stream.between(1, cluster.nodes.into()) as u32;
+    let to = (1..=cluster.nodes).filter(|node| *node != from).collect();
+    scenario.duration = Span::from_ms(2_000);
+    let kind = FaultKind::DropAcks { from: vec![from], to };
+    scenario.fault.push(Fault::lasting(Span::from_ms(200), Span::from_ms(1_800), kind));
 }
