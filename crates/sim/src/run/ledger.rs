@@ -62,6 +62,8 @@ struct Owner {
     is_export_new: bool,
     /// Whether the ledger's listing has returned the key, which the owner has yet to delete.
     is_listed: bool,
+    /// Whether the last entry has a time to live.
+    may_expire: bool,
     step: Step,
     sent: Option<SentRequest>,
     response: Option<Result<Answer, AttemptFailure>>,
@@ -84,7 +86,7 @@ enum Step {
     Writing {
         features: u64,
     },
-        /// A touch is in flight. It prolongs only entries that may expire anyway, so its outcome changes no claim.
+    /// A touch is in flight. It prolongs only entries that may expire anyway, so its outcome changes no claim.
     Touching,
     /// The owner has deleted its key, and imports it again once a home has no tombstone, or at `until_ns`.
     AwaitingReaping {
@@ -104,7 +106,7 @@ enum Choice {
     ImportFromOtherCluster,
     Export,
     Delete,
-        Remove,
+    Remove,
     Touch,
     Write,
     /// A write without a preceding get, and so with an empty context.
@@ -159,6 +161,7 @@ impl Ledger {
             export: None,
             is_export_new: false,
             is_listed: false,
+            may_expire: false,
             step: Step::Idle,
             sent: None,
             response: None,
@@ -210,7 +213,7 @@ impl Owner {
         self.sent.as_ref().is_some_and(|sent| sent.request.call == call)
     }
 
-    fn choose(&mut self, has_expiry: bool) -> Choice {
+    fn choose(&mut self) -> Choice {
         // Every choice consumes one number of the stream, even if it is forced.
         let roll = self.stream.below(40);
         if let Step::AwaitingReaping { until_ns } = self.step {
@@ -221,6 +224,9 @@ impl Owner {
         }
         if self.is_listed {
             return Choice::DeleteListedKey;
+        }
+        if self.may_expire && roll % 2 == 1 {
+            return Choice::Touch;
         }
         if roll == 0 && self.kind.is_none() {
             return Choice::ListBucket;
@@ -233,8 +239,8 @@ impl Owner {
             0..16 => Choice::Export,
             16..23 => Choice::Delete,
             23..27 if matches!(self.kind, Some(Kind::Set | Kind::Map)) => Choice::Remove,
-                        27..33 if has_expiry => Choice::Touch,
- 23..31 => Choice::Write,
+
+            23..31 => Choice::Write,
             _ => Choice::BlindWrite,
         }
     }
@@ -268,8 +274,8 @@ impl Owner {
         let number = self.entries;
         self.entries += 1;
 
-        let expires = scenario.expiry.is_some() && self.stream.one_in(3);
-        options.ttl = Some(u32::from(expires));
+        self.may_expire = scenario.expiry.is_some() && self.stream.one_in(3);
+        options.ttl = Some(u32::from(self.may_expire));
         let op = entries::write(self.kind, number, read.context(), options);
         let mut write = PlannedWrite::new(Intent::Write(entries::entry(number)), op);
 
@@ -383,7 +389,7 @@ impl Simulator<'_> {
         let process = &self.nodes[node];
         let Some(status) = process.status() else { return };
 
-        let choice = owner.choose(self.scenario.expiry.is_some());
+        let choice = owner.choose();
         let import = || {
             let target = status.import_target(&owner.key, process.clock.read(self.queue.now()));
             let homes = target.homes_to_read();
@@ -423,11 +429,14 @@ impl Simulator<'_> {
             Choice::Delete => Task::Delete,
             Choice::Remove => Task::Remove,
             Choice::Touch => {
-let options = WriteOptions { ttl: Some(3), ..WriteOptions::default() };
-self.send_ledger_request(index, node, Step::Touching, None, ClientOp::Touch(options));
-return;
-}
-Choice::Write => Task::Write,
+                let options = WriteOptions {
+                    ttl: Some(3),
+                    ..WriteOptions::default()
+                };
+                self.send_ledger_request(index, node, Step::Touching, None, ClientOp::Touch(options));
+                return;
+            }
+            Choice::Write => Task::Write,
             Choice::BlindWrite => {
                 let unread = Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new());
                 self.finish_ledger_task(index, node, Task::Write, &unread);

@@ -13,6 +13,7 @@ use cartwheel_core::{ConfigError, InvalidRequest, Key, PUTS_MIN, Quorum, ReapLim
 
 use super::key_error::{KeyError, beyond_limit, invalid};
 use super::{DiskSpec, Span};
+use crate::scenario::TypeStep;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
@@ -46,6 +47,7 @@ impl ScenarioFile {
         self.check_progress()?;
         self.check_visits()?;
         self.check_faults()?;
+        self.check_bucket_type()?;
         self.check_museum()?;
         self.check_experiment()?;
         self.check_expiry()?;
@@ -354,6 +356,22 @@ impl ScenarioFile {
             .retain(|unusual| visits.contains(&(unusual.at, unusual.client)));
     }
 
+    fn check_bucket_type(&self) -> Result<(), KeyError> {
+        let Some(wanted) = &self.workload.bucket_type else {
+            return Ok(());
+        };
+        let has_step = |needed| {
+            self.all_faults().any(|fault| matches!(&fault.kind, FaultKind::SetType { name, step, .. } if name == wanted && *step == needed))
+        };
+        if has_step(TypeStep::Create) && has_step(TypeStep::Activate) {
+            return Ok(());
+        }
+        invalid(
+            "workload.bucket_type",
+            format!("{wanted:?}; allowed: a type that `set_type` faults create and activate"),
+        )
+    }
+
     fn check_faults(&self) -> Result<(), KeyError> {
         for (index, fault) in self.fault.iter().enumerate() {
             self.check_fault(fault)
@@ -469,11 +487,11 @@ impl ScenarioFile {
                 }
             }
             FaultKind::After { then, .. } => self.check_aimed_faults(then)?,
-        FaultKind::SetProps { of_type: true, .. } | FaultKind::SetQuorums { of_type: true, .. }
-            if self.workload.bucket_type.is_none() =>
-        {
-            return invalid("", "`of_type` needs `workload.bucket_type`");
-        }
+            FaultKind::SetProps { of_type: true, .. } | FaultKind::SetQuorums { of_type: true, .. }
+                if self.workload.bucket_type.is_none() =>
+            {
+                return invalid("", "`of_type` needs `workload.bucket_type`");
+            }
             FaultKind::RaiseN { n } => {
                 let nodes = (self.cluster.nodes + self.cluster.spares).min(PREFERENCE_LIST_MAX as u32);
                 check_range(
@@ -504,6 +522,16 @@ fn check_ranges(fault: &FaultKind) -> Result<(), KeyError> {
         }
         FaultKind::ClockJump { by_ms } if by_ms.unsigned_abs() > CLOCK_JUMP_MS_MAX => {
             return invalid(".clock_jump.by_ms", format!("{by_ms}; allowed: up to 100 years"));
+        }
+        FaultKind::SetType {
+            write_once: Some(_),
+            step,
+            ..
+        } if *step != TypeStep::Create => {
+            return invalid(
+                ".set_type.write_once",
+                "it cannot change; allowed: only with step = \"create\"",
+            );
         }
         FaultKind::SetType { name, .. } if name.is_empty() || name.as_bytes() == Key::DEFAULT_TYPE => {
             return invalid(

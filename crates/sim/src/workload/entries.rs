@@ -9,18 +9,19 @@ mod increments;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel_core::{ClientOp, Key, Update, WriteOptions};
-use cartwheel_core::datatype::{Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Mutation, Op, SetOp, State};
+use cartwheel_core::datatype::{
+    Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Mutation, Op, SetOp, State,
+};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Siblings, Value};
+use cartwheel_core::{ClientOp, Key, Update, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::scenario::faults::FaultKind;
 use crate::scenario::file::ScenarioFile;
 use crate::world::nemesis::Premise;
-
 
 pub use self::increments::weight;
 

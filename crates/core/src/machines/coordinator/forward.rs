@@ -25,6 +25,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use self::candidates::candidates;
+pub(crate) use self::candidates::is_first_home;
+use super::put::{PutRequest, answer_caller};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
@@ -32,21 +35,16 @@ use crate::env::peer_requests::Requester;
 use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::reply::ClientError;
-use crate::io::message::{LivenessMessage, ReplicaMessage};
 use crate::io::message::envelope::Message;
 use crate::io::message::forward::ForwardMessage;
+use crate::io::message::{LivenessMessage, ReplicaMessage};
 use crate::machines::gossip::send_state;
 use crate::model::deque_map::DequeMap;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::ring::RingVersion;
 use crate::model::time::Instant;
 use crate::model::version::{Dot, Siblings};
-use self::candidates::candidates;
-use super::put::{PutRequest, answer_caller};
-
-pub(crate) use self::candidates::is_first_home;
 
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedPuts {
@@ -67,9 +65,7 @@ struct ForwardedPut {
     /// How many of the `lagging` nodes have been sent the cluster state.
     informed: usize,
     /// The only node that may apply the put.
-        coordinator: Option<Coordinator>,
-    /// The ring from which the candidates were chosen.
-    ring: RingVersion,
+    coordinator: Option<Coordinator>,
     started_at: Instant,
     /// When the last offer was sent, or the coordinator was last polled.
     sent_at: Instant,
@@ -175,7 +171,6 @@ impl ForwardedPuts {
             lagging: Vec::new(),
             informed: 0,
             coordinator: None,
-ring: cx.env.cluster.ring.version(),
             started_at: cx.time(),
             sent_at: cx.time(),
             timer_at,
@@ -262,10 +257,7 @@ ring: cx.env.cluster.ring.version(),
             forward.ask_again_last(cx, from);
         }
 
-        if forward.candidates.is_empty() && forward.undecided.is_empty() {
-forward.follow_ring(cx, from);
-}
-let is_nobody_left = forward.candidates.is_empty() && forward.undecided.is_empty();
+        let is_nobody_left = forward.candidates.is_empty() && forward.undecided.is_empty();
         if !is_about_node(&error) || is_nobody_left {
             // The client would take `NotAMember` to mean this node. Candidates run out only if this node is
             // not among them, because its disk has failed or the put needs a home.
@@ -518,15 +510,6 @@ let is_nobody_left = forward.candidates.is_empty() && forward.undecided.is_empty
 }
 
 impl ForwardedPut {
-        /// Chooses the candidates again if the ring has changed, because `declined` may rely on a new home.
-    fn follow_ring(&mut self, cx: &mut Cx, declined: NodeId) {
-        let ring = cx.env.cluster.ring.version();
-        if core::mem::replace(&mut self.ring, ring) != ring {
-            self.candidates = candidates(cx, &self.put);
-            self.candidates.retain(|node| ![declined, cx.me()].contains(node) && !self.lagging.contains(node));
-        }
-    }
-
     fn has_timed_out(&self, cx: &Cx) -> bool {
         let is_silent = |chosen: &Coordinator| cx.time().since(chosen.working_at) >= silence_max(cx);
         cx.time() >= self.put.expires_at || self.coordinator.as_ref().is_some_and(is_silent)

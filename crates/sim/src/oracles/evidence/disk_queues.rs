@@ -30,9 +30,7 @@ pub struct DiskQueues {
     /// The wait at which a queue counts as long. No node may reject work before that.
     long_ns: u64,
     /// Whether all operations share one queue. Otherwise only updates wait for each other.
-        is_one_device: bool,
-    /// `None` for the default, which no simulated load reaches.
-    length_max: Option<u32>,
+    is_one_device: bool,
     disks: Vec<Queue>,
     speeds: DiskSpeeds,
     /// A moving average of the duration of each kind of [`Access`], on a disk that is not slowed down.
@@ -47,8 +45,6 @@ struct Queue {
     waiting: VecDeque<(Ticket, u64)>,
     /// The periods in which the real queue was long.
     long: Vec<RangeInclusive<u64>>,
-        /// When the queue last had as many operations as its node allows.
-    full_ns: Option<u64>,
     ideal_empty_ns: u64,
     is_strained: bool,
 }
@@ -81,7 +77,6 @@ impl DiskQueues {
             timeout_ns,
             long_ns: wait_max_ns / 8,
             is_one_device: scenario.disk.device.is_some(),
-length_max: cluster.storage_inflight_max,
             disks: vec![Queue::default(); (cluster.nodes + cluster.spares) as usize],
             speeds: DiskSpeeds::new(scenario.disk.slow.as_deref(), scenario.duration),
             ..Self::default()
@@ -94,9 +89,7 @@ length_max: cluster.storage_inflight_max,
 
     pub fn on_completed(&mut self, now_ns: u64, node: NodeIndex, ticket: Ticket) {
         let long_ns = self.long_ns;
-let is_full = self.is_full(node);
         let queue = &mut self.disks[node.position()];
-        if is_full { queue.full_ns = Some(now_ns); }
         let Some(since_ns) = queue.remove(ticket) else {
             return;
         };
@@ -106,14 +99,6 @@ let is_full = self.is_full(node);
             // Peers remember a rejection for a short while.
             add_period(&mut queue.long, since_ns, now_ns + long_ns);
         }
-    }
-
-        pub fn was_full_since(&self, since_ns: u64, node: NodeIndex) -> bool {
-        self.is_full(node) || self.disks[node.position()].full_ns >= Some(since_ns)
-    }
-
-    fn is_full(&self, node: NodeIndex) -> bool {
-        self.length_max.is_some_and(|max| self.disks[node.position()].waiting.len() >= max as usize)
     }
 
     pub fn on_stop(&mut self, now_ns: u64, node: NodeIndex) {

@@ -21,6 +21,8 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 #[derive(Debug, Default)]
 pub(crate) struct Excuses {
     pub queues: DiskQueues,
+    /// When a node last had as many storage requests in flight as it allows.
+    pub store_full_ns: Option<u64>,
     pub forwards: Forwards,
     pub service: ServiceRecord,
     /// For each key, when each [`KeyFact`] last occurred.
@@ -223,6 +225,14 @@ impl Excuses {
 
     pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
         let now_ns = snapshot.at_ns;
+        let in_flight_max = snapshot.process(node.id()).config.storage_inflight_max as usize;
+        if snapshot
+            .status(node.id())
+            .is_some_and(|status| status.storage_in_flight() >= in_flight_max)
+        {
+            self.store_full_ns = Some(now_ns);
+        }
+
         match output {
             Output::Storage(request) => self.queues.on_submitted(now_ns, node, request.ticket),
             Output::Send {

@@ -5,10 +5,10 @@
 //! happen.
 
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::{Input, Key, Output, Update};
 use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::message::{Message, ReapMessage, ReplicaMessage};
 use cartwheel_core::storage::StorageOp;
+use cartwheel_core::{Input, Key, Output, Update};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
@@ -19,7 +19,6 @@ use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
-
 
 #[derive(Debug, Default)]
 pub struct FenceOracle {
@@ -90,9 +89,9 @@ impl Subscriber for FenceOracle {
                 to,
                 message: Message::Reap(ReapMessage::Agree { op, keys, .. }),
             } => {
-self.on_agreement(snapshot.at_ns, node, *to, *op, keys);
-check_no_put(snapshot, node, keys, findings);
-}
+                self.on_agreement(snapshot.at_ns, node, *to, *op, keys);
+                check_no_put(snapshot, node, keys, findings);
+            }
             _ => {}
         }
     }
@@ -100,7 +99,9 @@ check_no_put(snapshot, node, keys, findings);
 
 /// A running put may still send or hint its old state, and would do so under the new fence.
 fn check_no_put(snapshot: &ClusterSnapshot<'_>, node: NodeId, keys: &[Key], findings: &mut Findings) {
-    let Some(status) = snapshot.status(node) else { return };
+    let Some(status) = snapshot.status(node) else {
+        return;
+    };
     if let Some(key) = keys.iter().find(|key| status.has_put(key)) {
         let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
         findings.add(Invariant::DurableAck, facts, || {

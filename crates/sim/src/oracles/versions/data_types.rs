@@ -14,14 +14,17 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Violation, ViolationKind};
-use cartwheel_core::{Answer, Key};
 use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::{Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::{Answer, Key};
 use cartwheel_spec::{History, Wrong};
 
+use self::history::{Execution, HistoryBuilder};
+use self::lineage::Lineage;
+use super::merged;
 use crate::oracles::Findings;
 use crate::oracles::evidence::destroyed_writes::HitKeys;
 use crate::oracles::evidence::running_requests::PendingPut;
@@ -33,11 +36,6 @@ use crate::util::index::KeyIndex;
 use crate::workload::changes::{Change, Effect, effect, has_seen};
 use crate::workload::log::text;
 use crate::world::cluster_snapshot::ClusterSnapshot;
-use self::history::{Execution, HistoryBuilder};
-use self::lineage::Lineage;
-use super::merged;
-
-
 
 #[derive(Debug, Default)]
 pub struct DataTypeOracle {
@@ -47,7 +45,7 @@ pub struct DataTypeOracle {
     settings: History,
     /// Whether all homes of a key must hold the same value at the end.
     converges: bool,
-        /// The updates that a node has acknowledged, although the client may not know that yet.
+    /// The updates that a node has acknowledged, although the client may not know that yet.
     answered: BTreeSet<RequestId>,
     /// The updates whose last copy a fault destroyed.
     pub destroyed: BTreeSet<RequestId>,
@@ -79,7 +77,7 @@ impl Subscriber for DataTypeOracle {
         }
     }
 
-        fn put_answered(&mut self, _: Scene<'_>, _: NodeId, put: &PendingPut, _: &Answer) {
+    fn put_answered(&mut self, _: Scene<'_>, _: NodeId, put: &PendingPut, _: &Answer) {
         if self.executions.contains_key(&put.request) {
             self.answered.insert(put.request);
         }
@@ -99,7 +97,7 @@ impl Subscriber for DataTypeOracle {
         self.executions
             .retain(|request, _| !old.changes.contains(request));
         self.answered.retain(|request| !old.changes.contains(request));
-scene.findings.count(Invariant::Merged, old.changes.len());
+        scene.findings.count(Invariant::Merged, old.changes.len());
     }
 
     fn ended(

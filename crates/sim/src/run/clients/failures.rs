@@ -298,9 +298,8 @@ impl Simulator<'_> {
             ErrorKind::Overloaded => {
                 // A request occupies both the node that received it and its coordinator.
                 let requests_max = self.nodes[call.node].config.requests_max as usize;
-                let queues = &facts.queues;
-let is_full = |node| queues.was_full_since(call.sent_ns, node);
-(2 * call.concurrent >= requests_max || self.nodes.indexes().any(is_full)).then_some(Exemption::Overloaded)
+                (2 * call.concurrent >= requests_max || facts.store_full_ns >= Some(call.sent_ns))
+                    .then_some(Exemption::Overloaded)
             }
             _ => None,
         }

@@ -1,21 +1,20 @@
 //! Simulated operators who change bucket properties and types, each at the node that the scenario specifies.
 
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 use cartwheel_core::bucket::{Bucket, Props, TypeError};
 use cartwheel_core::id::CallId;
 use cartwheel_core::membership::{Cluster, PlanError};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
+use super::{Command, Console, Operator, RETRY_NS};
 use crate::report::Feature;
-use crate::scenario::{QuorumSpec, TypeStep};
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, FaultKind};
 use crate::scenario::file::ScenarioFile;
+use crate::scenario::{QuorumSpec, TypeStep};
 use crate::util::index::NodeIndex;
 use crate::world::event_queue::{Event, Origin};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;
-use super::{Command, Console, Operator, RETRY_NS};
-
 
 #[derive(Debug)]
 pub(crate) struct SettingTask {
@@ -139,7 +138,7 @@ impl Operator {
             {
                 Err("nobody had activated the type")
             }
-            Err(PlanError::Props(_)) => {
+            Err(PlanError::Props(_) | PlanError::Type(TypeError::Props(_))) => {
                 Err("the properties were invalid, perhaps only together with earlier ones")
             }
             // The next attempt is already scheduled.

@@ -2,13 +2,12 @@
 
 use cartwheel_core::Quorum;
 
-use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
+use super::pick;
 use crate::scenario::faults::{Fault, FaultKind, Trait, TypeStep};
 use crate::scenario::file::ScenarioFile;
+use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
 use crate::streams::Stream;
 use crate::world::nemesis::Premise;
-use super::pick;
-
 
 /// For one seed in four, gives each bucket 1 to N homes at the start and makes membership changes more
 /// likely.

@@ -1,10 +1,9 @@
 //! Random zones with their clients, latencies per kind of message, explicit homes, and read policies.
 
-use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Span, ZoneSpec};
-use crate::scenario::file::ScenarioFile;
-use crate::streams::Stream;
 use super::pick;
-
+use crate::scenario::file::ScenarioFile;
+use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Span, ZoneSpec};
+use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(3) == 0 {

@@ -1,13 +1,13 @@
 //! Settings and faults that make deleted records likely to come back.
 
-use crate::scenario::{KindSpec, Latency, Probability, Span};
-use crate::scenario::file::ScenarioFile;
-use crate::scenario::nemesis::NemesisSpec;
-use crate::streams::Stream;
-use crate::world::nemesis::Premise;
-use super::{has_only_random_faults, pick, tenths};
 use super::faults::ensure_nemesis;
 use super::small_limits::is_light;
+use super::{has_only_random_faults, pick, tenths};
+use crate::scenario::file::ScenarioFile;
+use crate::scenario::nemesis::NemesisSpec;
+use crate::scenario::{KindSpec, Latency, Probability, Span};
+use crate::streams::Stream;
+use crate::world::nemesis::Premise;
 
 /// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap
 /// tombstones early, disks lose records, and links deliver repairs after the tombstones that would supersede

@@ -2,18 +2,18 @@
 
 use cartwheel_core::Quorum;
 
-use crate::scenario::{ArrivalSpec, ExpectSpec, KindSpec, Latency, ListingSpec, PopularitySpec, QuorumSpec, Span, WorkloadSpec};
-use crate::scenario::ExpirySpec;
-use crate::scenario::faults::{Fault, FaultKind};
-use crate::scenario::file::ScenarioFile;
-use crate::scenario::TypeSpec;
-use crate::streams::Stream;
-use super::{pick, tenths};
 use super::old_copies::draw_unreplicated_writes;
 use super::service::draw_plain_cluster;
 use super::shapes::speed_up;
-
-
+use super::{pick, tenths};
+use crate::scenario::ExpirySpec;
+use crate::scenario::TypeSpec;
+use crate::scenario::faults::{Fault, FaultKind};
+use crate::scenario::file::ScenarioFile;
+use crate::scenario::{
+    ArrivalSpec, ExpectSpec, KindSpec, Latency, ListingSpec, PopularitySpec, QuorumSpec, Span, WorkloadSpec,
+};
+use crate::streams::Stream;
 
 /// Replaces the scenario by each of the situations for one seed in eighty.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
@@ -22,9 +22,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
         draw_slow_transfers,
         draw_failing_receivers,
         draw_incomplete_copies,
-                draw_rival_operators,
- draw_missed_renewals, draw_early_removes, draw_unreachable_homes, draw_clock_leaps, draw_lingering_puts,
-
+        draw_rival_operators,
+        draw_missed_renewals,
+        draw_early_removes,
+        draw_unreachable_homes,
+        draw_clock_leaps,
+        draw_lingering_puts,
     ];
     let Some(situation) = situations.get(stream.index(80)) else {
         return;
@@ -58,7 +61,11 @@ fn registers(keys: u32, rate: f64, read_tenths: u64) -> WorkloadSpec {
 }
 
 fn cut(side: Vec<u32>, from_ms: u64, until_ms: u64) -> Fault {
-    Fault::lasting(Span::from_ms(from_ms), Span::from_ms(until_ms - from_ms), FaultKind::Partition { side })
+    Fault::lasting(
+        Span::from_ms(from_ms),
+        Span::from_ms(until_ms - from_ms),
+        FaultKind::Partition { side },
+    )
 }
 
 fn slow_reads(median_ms: u64, sigma: f64) -> Latency {
@@ -85,7 +92,7 @@ fn draw_listings_across_a_cut(stream: &mut Stream, scenario: &mut ScenarioFile) 
 
     let lasts_ms = stream.between(800, 2_400);
     let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
-scenario.fault.push(cut(vec![node], 200, 200 + lasts_ms));
+    scenario.fault.push(cut(vec![node], 200, 200 + lasts_ms));
     scenario.duration = Span::from_ms(lasts_ms + 500);
 }
 
@@ -206,10 +213,13 @@ fn draw_rival_operators(stream: &mut Stream, scenario: &mut ScenarioFile) {
 /// One node after the other is cut off for longer than values live, while clients renew them on the other nodes.
 fn draw_missed_renewals(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.workload = WorkloadSpec {
-        ledger_every: Some(Span::from_ms(120)),
+        ledger_every: Some(Span::from_ms(300)),
         ..registers(4, 5.0, 5)
     };
-    scenario.expiry = Some(ExpirySpec { bucket_ttl: 0, write_ttls: vec![1] });
+    scenario.expiry = Some(ExpirySpec {
+        bucket_ttl: 0,
+        write_ttls: vec![1],
+    });
     scenario.cluster.expiry_interval = Some(Span::from_ms(100));
 
     let mut at_ms = 0;
@@ -267,10 +277,13 @@ fn draw_clock_leaps(stream: &mut Stream, scenario: &mut ScenarioFile) {
         retries: 0,
         ..registers(20, 150.0, 5)
     };
+    scenario.cluster.tombstone_retention = Some(Span::from_ms(DAY_MS as u64));
     let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
     for leap in 1..=5 {
         let at = Span::from_ms(200 * leap);
-        scenario.fault.push(Fault::on(at, node, FaultKind::ClockJump { by_ms: 30 * DAY_MS }));
+        scenario
+            .fault
+            .push(Fault::on(at, node, FaultKind::ClockJump { by_ms: DAY_MS }));
     }
     scenario.expect.availability_min = tenths(10);
     scenario.duration = Span::from_ms(1_200);
@@ -291,5 +304,7 @@ fn draw_lingering_puts(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let to = (1..=cluster.nodes).filter(|node| *node != from).collect();
     scenario.duration = Span::from_ms(2_000);
     let kind = FaultKind::DropAcks { from: vec![from], to };
-    scenario.fault.push(Fault::lasting(Span::from_ms(200), Span::from_ms(1_800), kind));
+    scenario
+        .fault
+        .push(Fault::lasting(Span::from_ms(200), Span::from_ms(1_800), kind));
 }

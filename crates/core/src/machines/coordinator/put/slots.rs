@@ -524,6 +524,8 @@ mod tests {
         slots.record_local_hint(NodeId(3));
         assert!(slots.are_settled());
         assert!(!slots.have_all_replied(), "n3 may still acknowledge the write");
+        slots.record_refusal(NodeId(3));
+        assert!(slots.have_all_replied(), "a late refusal ends the wait");
     }
 
     /// Nodes 1 to 3 are the homes. The coordinator, node 4, has stored hints for the last two.

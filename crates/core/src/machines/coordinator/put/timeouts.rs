@@ -316,7 +316,8 @@ impl Put {
         }
 
         let list = cx.preference_list(&self.request.key, self.request.needs.n);
-        let candidates = if self.request.needs_complete_home() {
+        // A put that needs a home, and has only this one, would have to wait for this store anywhere.
+        let candidates = if self.request.needs.homes_min() > 0 {
             list.homes()
         } else {
             list.nodes()

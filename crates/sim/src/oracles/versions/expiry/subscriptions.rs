@@ -1,22 +1,20 @@
 //! Follows each write with a time to live from its request to its end.
 
 use cartwheel_check::{Violation, ViolationKind};
-use cartwheel_core::{ClientRequest, Key, Output, Update};
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Siblings, Value, Version};
+use cartwheel_core::{ClientRequest, Key, Output, Update};
 
+use super::{ExpiryOracle, TrackedWrite};
 use crate::oracles::evidence::clocks::StepTime;
 use crate::oracles::facts::{Applied, Forgotten, NewDot, Reply, Scene, Subscriber};
 use crate::oracles::findings::found;
 use crate::oracles::updates::coordinator_time;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
-use super::{ExpiryOracle, TrackedWrite};
-
-
 
 impl Subscriber for ExpiryOracle {
     fn requested(&mut self, scene: Scene<'_>, node: NodeId, _: RequestId, request: &ClientRequest) {
@@ -98,7 +96,7 @@ impl Subscriber for ExpiryOracle {
         }
     }
 
-        fn updated(&mut self, scene: Scene<'_>, node: NodeId, applied: &Applied<'_>) {
+    fn updated(&mut self, scene: Scene<'_>, node: NodeId, applied: &Applied<'_>) {
         if let Some(dot) = ended_renewal(applied) {
             let key = applied.key;
             let facts = found(ViolationKind::WrongExpiry, node, scene.snapshot.at_ns).key(key);
@@ -150,13 +148,19 @@ impl Subscriber for ExpiryOracle {
 /// Returns whether `output` looks for expired values to delete, or deletes those of a key.
 /// Returns a version that has expired in a merge, with an expiry at which neither copy had expired.
 fn ended_renewal(applied: &Applied<'_>) -> Option<Dot> {
-    let Update::Merge { siblings, .. } = applied.update else { return None };
+    let Update::Merge { siblings, .. } = applied.update else {
+        return None;
+    };
     let copies = || applied.before.versions().iter().chain(siblings.versions());
     let had_ended = |version: &Version| {
-        copies().any(|copy| copy.dot == version.dot && copy.value == Value::Tombstone && copy.expiry >= version.expiry)
+        copies().any(|copy| {
+            copy.dot == version.dot && copy.value == Value::Tombstone && copy.expiry >= version.expiry
+        })
     };
     let after = applied.change.siblings.versions();
-    let ended = after.iter().find(|version| version.has_expired() && !version.is_withdrawn() && !had_ended(version))?;
+    let ended = after
+        .iter()
+        .find(|version| version.has_expired() && !version.is_withdrawn() && !had_ended(version))?;
     Some(ended.dot)
 }
 
