@@ -161,7 +161,7 @@ impl Oracle {
                     evidence,
                     findings,
                 },
-            )
+            );
         });
     }
 }

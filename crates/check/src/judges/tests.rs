@@ -512,7 +512,7 @@ fn a_delete_that_no_node_has_applied_explains_no_loss() {
     assert!(stored(&writes, &[], |_| {}).is_green());
 
     let unapplied = stored(&writes, &[], |run| {
-        _ = run.internals.get_or_insert_default().unapplied.insert(WriteId(2))
+        _ = run.internals.get_or_insert_default().unapplied.insert(WriteId(2));
     });
     assert_eq!(lost(&unapplied), [1]);
 }

@@ -100,7 +100,7 @@ impl Subscriber for CodecOracle {
         match output {
             Output::Send { message, .. } => self.on_message(origin, message, findings),
             Output::Storage(request) if let StorageOp::SaveCluster { cluster } = &request.op => {
-                self.on_cluster(origin, cluster, findings)
+                self.on_cluster(origin, cluster, findings);
             }
             _ => {}
         }

@@ -613,7 +613,7 @@ fn a_member_that_has_recovered_is_no_reason_to_keep_old_data() {
     let stale = fixture.nodes[0];
     fixture.oracle.evidence.in_doubt.insert(fixture.nodes[1]);
     fixture.at(20, |oracle, now| {
-        assert!(!oracle.evidence.is_disk_needed(now, stale))
+        assert!(!oracle.evidence.is_disk_needed(now, stale));
     });
 }
 

@@ -43,7 +43,7 @@ impl Oracle {
             } => {
                 let id = snapshot.truth.own_request_of(*request, value);
                 self.publish(snapshot, |oracle, scene| {
-                    oracle.put_offered(scene, node, id, key, *time_left)
+                    oracle.put_offered(scene, node, id, key, *time_left);
                 });
             }
             Input::Admin(request) => {
@@ -75,7 +75,7 @@ impl Oracle {
         }
         evidence.clocks.on_request(snapshot, node, request);
         self.publish(snapshot, |oracle, scene| {
-            oracle.requested(scene, node, id, request)
+            oracle.requested(scene, node, id, request);
         });
     }
 }

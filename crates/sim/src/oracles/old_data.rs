@@ -82,7 +82,7 @@ impl Oracle {
                 || (keeps_one && reaped.has_reaped_after(key, *write))
         }));
         self.publish(snapshot, |oracle, scene| {
-            oracle.stale_record_kept(scene, node, key)
+            oracle.stale_record_kept(scene, node, key);
         });
     }
 }

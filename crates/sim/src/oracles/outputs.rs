@@ -23,7 +23,7 @@ impl Oracle {
     pub fn on_step(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, outputs: &[Output]) {
         if let Some(time) = self.evidence.clocks.on_step(snapshot, node, outputs) {
             self.publish(snapshot, |oracle, scene| {
-                oracle.stepped(scene, node.id(), outputs, time)
+                oracle.stepped(scene, node.id(), outputs, time);
             });
         }
     }
@@ -122,7 +122,7 @@ impl Oracle {
             return;
         }
         self.publish(snapshot, |oracle, scene| {
-            oracle.put_answered(scene, node, &put, answer)
+            oracle.put_answered(scene, node, &put, answer);
         });
 
         let PendingPut {
@@ -163,7 +163,7 @@ impl Oracle {
             .acked
             .insert(snapshot.truth, acknowledged.key, acknowledged.write);
         self.publish(snapshot, |oracle, scene| {
-            oracle.write_acknowledged(scene, node, acknowledged)
+            oracle.write_acknowledged(scene, node, acknowledged);
         });
     }
 }
@@ -214,7 +214,7 @@ impl Evidence {
                 self.node_outages.on_old_copy(at_ns, NodeIndex::from_id(node));
             }
             Output::Event(Event::PartitionRecovered { partition }) => {
-                self.recoveries.on_partition_recovered(node, *partition)
+                self.recoveries.on_partition_recovered(node, *partition);
             }
             // A node's own departure is judged by what happened before it.
             Output::Event(Event::MemberChanged { node: member, status })
@@ -284,7 +284,7 @@ impl Evidence {
         };
         match error {
             ReplicaError::Overloaded | ReplicaError::Storage(_) => {
-                self.requests.on_write_refused(node, key, sent)
+                self.requests.on_write_refused(node, key, sent);
             }
             ReplicaError::Differs => {
                 let held = snapshot.disk(node).read(key);

@@ -21,7 +21,7 @@ impl Oracle {
     /// Called after a disk has applied an update.
     pub fn on_update(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, applied: &Applied<'_>) {
         self.publish(snapshot, |oracle, scene| {
-            oracle.updated(scene, node.id(), applied)
+            oracle.updated(scene, node.id(), applied);
         });
         if self.evidence.is_of_workload(applied.key) {
             self.on_workload_update(snapshot, node, applied);
@@ -106,7 +106,7 @@ impl Oracle {
 
         if receivers.is_none() && !state.is_found() {
             self.publish(snapshot, |oracle, scene| {
-                oracle.removing(scene, removal, RemovalCause::Reaping)
+                oracle.removing(scene, removal, RemovalCause::Reaping);
             });
             let evidence = &mut self.evidence;
             evidence.repeats.remembered.forget(key);
@@ -117,7 +117,7 @@ impl Oracle {
         } else {
             let receivers = &receivers.unwrap_or_else(|| snapshot.homes_by_ring(key));
             self.publish(snapshot, |oracle, scene| {
-                oracle.removing(scene, removal, RemovalCause::Handoff { receivers })
+                oracle.removing(scene, removal, RemovalCause::Handoff { receivers });
             });
             self.evidence.blame_faults(removal, receivers);
             self.on_handed_over(snapshot, node, key);
@@ -141,7 +141,7 @@ impl Oracle {
             && let Some(version) = version_with(&change.siblings, dot)
         {
             self.publish(snapshot, |oracle, scene| {
-                oracle.version_created(scene, key, write, before, version)
+                oracle.version_created(scene, key, write, before, version);
             });
         }
 

@@ -1,5 +1,7 @@
 use super::*;
 use crate::Exemption::{CoordinatorFailed, DetectionTime, Overloaded, ShortTimeout, SizeLimit};
+use crate::internals::Load;
+use crate::judgement::Service;
 use crate::{Change, CheckResult, ServiceLog, WriteId, judge_service};
 
 const MS: u64 = 1_000_000;

@@ -136,7 +136,7 @@ mod tests {
         }
         let ring = snapshot.ring(NodeId(1)).unwrap();
         found_after(Invariant::RingConverge, snapshot, &evidence, |scene| {
-            oracle.ended(scene, ring)
+            oracle.ended(scene, ring);
         })
         .is_empty()
     }

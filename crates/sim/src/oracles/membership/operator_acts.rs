@@ -303,7 +303,7 @@ mod tests {
                 let mut evidence = Evidence::default();
                 evidence.losses = losses;
                 let found = found_after(Invariant::RingConverge, snapshot, &evidence, |scene| {
-                    oracle.ended(scene, &saved.ring)
+                    oracle.ended(scene, &saved.ring);
                 });
                 assert_eq!(found.len(), violations);
             }

@@ -146,10 +146,10 @@ impl Subscriber for RingConvergeOracle {
     ) {
         match output {
             Output::StartOver { .. } => {
-                self.on_store_quarantined(snapshot, node, evidence.losses.has_lost(node), findings)
+                self.on_store_quarantined(snapshot, node, evidence.losses.has_lost(node), findings);
             }
             Output::Event(Event::PartitionRecovered { partition }) if !evidence.may_lack_data(node) => {
-                check_needless_recovery(snapshot, node, *partition, findings)
+                check_needless_recovery(snapshot, node, *partition, findings);
             }
             _ => {}
         }

@@ -359,6 +359,7 @@ mod tests {
     const LIMIT: DeliveryLimit = DeliveryLimit {
         attempt_ns: 1_000_000_000,
         attempts: 4,
+        page_keys: PAGE_KEYS_MAX,
         page_ns: 500_000_000,
         second_ns: 1_000_000_000,
         record_ns: 0,

@@ -92,7 +92,7 @@ impl Subscriber for QuorumOracle {
         match &request.op {
             ClientOp::Get(_) => return,
             ClientOp::Put { options, .. } if options.condition.is_some() => {
-                self.conditions.on_attempt((node, request.call), id)
+                self.conditions.on_attempt((node, request.call), id);
             }
             _ => {}
         }
@@ -175,7 +175,7 @@ impl Subscriber for QuorumOracle {
         if !evidence.is_of_application {
             match (reply.result, reply.put) {
                 (Ok(answer), Some(put)) if answer.by.len() >= put.needs.total => {
-                    check_n_in_force(snapshot, node, &put.key, answer, findings)
+                    check_n_in_force(snapshot, node, &put.key, answer, findings);
                 }
                 (Err(error @ ClientError::Invalid(InvalidRequest::Replicas { .. })), _) => {
                     let facts = found(ViolationKind::Other, node, snapshot.at_ns);

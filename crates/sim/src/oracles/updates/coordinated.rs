@@ -99,7 +99,7 @@ impl Oracle {
             (WriteContent::Changed(_), None) => return,
         };
         self.publish(snapshot, |oracle, scene| {
-            oracle.version_created(scene, key, write, before, &created)
+            oracle.version_created(scene, key, write, before, &created);
         });
 
         let written_at = stored.unwrap_or(&created).written_at;

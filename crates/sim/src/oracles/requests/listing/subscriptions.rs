@@ -41,7 +41,7 @@ impl Subscriber for ListingOracle {
         match input {
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.on_refusal(node),
             Input::Listing(request) => {
-                self.on_request(snapshot, node, request, &evidence.recoveries, findings)
+                self.on_request(snapshot, node, request, &evidence.recoveries, findings);
             }
             Input::Admin(request) => self.on_admin_request(snapshot, node, &request.op),
             _ => {}
@@ -64,7 +64,7 @@ impl Subscriber for ListingOracle {
                 message: Message::Listing(ListingMessage::Answer { result: Err(_), .. }),
             } => self.on_refusal(*to),
             Output::Event(Event::ListingPartial { call }) => {
-                self.on_partial(snapshot.at_ns, node, *call, findings)
+                self.on_partial(snapshot.at_ns, node, *call, findings);
             }
             Output::Event(Event::Suspected { node: peer }) => self.on_suspicion(node, *peer),
             Output::Listing(reply) => self.on_reply(snapshot, node, reply, &evidence.clocks, findings),

@@ -140,11 +140,11 @@ mod tests {
         let snapshot = history.snapshot(0);
         let evidence = Evidence::default();
         found_after(Invariant::Overlap, &snapshot, &evidence, |scene| {
-            oracle.disk_restored(scene, node)
+            oracle.disk_restored(scene, node);
         });
         assert_eq!(oracle.forgotten.get(&node), Some(&version));
         found_after(Invariant::Overlap, &snapshot, &evidence, |scene| {
-            oracle.disk_lost(scene, node)
+            oracle.disk_lost(scene, node);
         });
         assert_eq!(oracle.forgotten.get(&node), None);
     }

@@ -52,7 +52,7 @@ impl Subscriber for OncePerRequestOracle {
                         },
                     ),
             } if evidence.is_of_workload(key) => {
-                self.on_forward(node, *to, snapshot.truth.own_request_of(*request, value))
+                self.on_forward(node, *to, snapshot.truth.own_request_of(*request, value));
             }
             Output::Storage(request)
                 if let StorageOp::Apply { update, .. } = &request.op
