@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 import time
+import unittest
 from pathlib import Path
 
 import pytest
@@ -117,6 +118,33 @@ def test_a_misspelt_check_is_reported():
 
     checked = cartwheel.fuzz(app_of(write, check=lambda self, v: None), seeds=3)
     assert "UNCHECKED" not in checked.text and "skipped" not in checked.text and checked.skipped
+
+
+def test_a_method_that_takes_a_visit_must_be_used():
+    def check(self, v):
+        assert all(self.helper(v) is None for _ in range(2))
+
+    for name in ("take_out", "check_totals"):
+        app = app_of(write, check=check, helper=lambda self, v: None, **{name: lambda self, v: None})
+        with pytest.raises(cartwheel.Failure, match=rf"Small\.{name} is not used by `fuzz`; mark it"):
+            cartwheel.fuzz(app, CALM, 1)
+
+    unused = {"_spare": lambda self, v: None, "price_of": lambda self, item: 1}
+    assert cartwheel.fuzz(app_of(write, check=check, helper=lambda self, v: None, **unused), CALM, 1).seeds == 1
+
+
+@pytest.mark.parametrize("of_unittest", [False, True])
+def test_a_failed_subtest_fails_its_seed(subtests, of_unittest):
+    case = unittest.TestCase()
+    case._outcome = unittest.case._Outcome(unittest.TestResult())
+
+    def check(self, v):
+        with case.subTest("cart") if of_unittest else subtests.test("cart"):
+            raise AssertionError("an item is lost")
+
+    with pytest.raises(cartwheel.Failure, match="an item is lost") as failure:
+        cartwheel.fuzz(app_of(write, check=check), CALM, 4, workers=2, shrink_seconds=0)
+    assert failure.value.seed == 0
 
 
 def test_after_the_deadline_a_test_runs_only_until_each_visit_has_succeeded(monkeypatch):

@@ -164,15 +164,15 @@ def _names(names: Collection[str]) -> list[str]:
     return sorted(names)
 
 
-def misspellings(app: type[App]) -> Iterator[tuple[bool, str]]:
-    """Describes each member that nothing uses, and whose name resembles one that `App` looks for and has not found.
+def unused_members(app: type[App]) -> Iterator[tuple[bool, str]]:
+    """Describes each member that nothing uses, and that takes a visit or resembles one that `App` looks for.
 
-    The first item of a pair is whether the member could be the check.
+    The first item of a pair is whether the member could be a visit or a check.
     """
     own = {name: member for base in app.__mro__[: app.__mro__.index(App)] for name, member in vars(base).items()}
-    used = set(vars(App))
-    used |= {name for member in own.values() if inspect.isfunction(member) for name in member.__code__.co_names}
-    unused = [name for name, member in own.items() if name not in used and name[0] != "_" and not _is_visit(member)]
+    used = _names_used_by([member for base in app.__mro__[:-1] for member in vars(base).values()]) | set(vars(App))
+    visits = definition_of(app)["visits"]
+    unused = [name for name in own if name not in used and name[0] != "_" and name not in visits]
 
     for hook in vars(App):
         if hook[0] == "_" or hook in own:
@@ -181,15 +181,48 @@ def misspellings(app: type[App]) -> Iterator[tuple[bool, str]]:
             if hook in vars(base):
                 text = f"{base.__name__}.{hook} is not used by `fuzz`; list {base.__name__} before App among the bases"
                 yield hook == "check", text
-        for name in unused:
+        for name in list(unused):
             is_close = difflib.SequenceMatcher(None, hook, name.lower()).ratio() >= 0.8
             if is_close or (hook == "check" and name.startswith(_OTHER_NAMES_OF_CHECK)):
+                unused.remove(name)
                 text = f"{app.__name__}.{name} is not used by `fuzz`; did you mean `{hook}`?"
-                yield hook == "check" and _takes_visit(own[name]), text
+                yield hook == "check" and _last_parameter(own[name]) is not None, text
+
+    names_of_visit = {"v", "visit", *(_last_parameter(getattr(app, name)) for name in visits)} - {None}
+    for name in unused:
+        if _last_parameter(getattr(app, name)) in names_of_visit:
+            advice = "mark it with `@cartwheel.visit`, call it from `check`, or begin its name with `_`"
+            # `getattr` can call a method whose name the code does not spell out.
+            yield "getattr" not in used, f"{app.__name__}.{name} is not used by `fuzz`; {advice}"
 
 
-def _takes_visit(member: Any) -> bool:
-    return inspect.isfunction(member) and member.__code__.co_argcount == 2
+def _names_used_by(members: list[Any]) -> set[str]:
+    """Follows nested functions, decorators, and the global functions that the members call."""
+    names: set[str] = set()
+    seen: set[int] = set()
+    while members:
+        member = members.pop()
+        if id(member) in seen:
+            continue
+        seen.add(id(member))
+        if isinstance(member, staticmethod | classmethod):
+            members.append(member.__func__)
+        elif inspect.isfunction(member):
+            called = (member.__globals__.get(name) for name in member.__code__.co_names)
+            members += [member.__code__, *gc.get_referents(*member.__closure__ or ())]
+            members += [other for other in called if inspect.isfunction(other)]
+        elif inspect.iscode(member):
+            names.update(member.co_names)
+            members += filter(inspect.iscode, member.co_consts)
+    return names
+
+
+def _last_parameter(member: Any) -> str | None:
+    """Returns the name of the only parameter after `self`."""
+    if not inspect.isfunction(member):
+        return None
+    parameters = list(inspect.signature(member).parameters)
+    return parameters[1] if len(parameters) == 2 else None
 
 
 def untested_python() -> str | None:

@@ -10,7 +10,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ._app import App, definition_of, has_teardown, misspellings, untested_python
+from ._app import App, definition_of, has_teardown, untested_python, unused_members
 from ._command import GET_SIMULATOR, Scenario, scenario_file, seed_range, started
 
 if TYPE_CHECKING:
@@ -196,9 +196,9 @@ def _require_checks(app: type[App]) -> None:
         raise Failure(
             "The test would check nothing: `assert` statements are off. Run it without -O and PYTHONOPTIMIZE."
         )
-    for is_check, text in misspellings(app):
-        if is_check:
-            raise Failure(f"The test would not run its check: {text}")
+    for is_test, text in unused_members(app):
+        if is_test:
+            raise Failure(f"A part of the test would not run: {text}")
         warnings.warn(text, stacklevel=3)
 
 

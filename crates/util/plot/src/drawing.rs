@@ -204,8 +204,9 @@ impl Panel {
             x = x.with_ticks_at(points().map(|point| point.x).collect());
         }
 
-        let error_bar_ends = points().flat_map(|point| point.error_bar.unwrap_or([point.y; 2]));
-        (x, Axis::new(&self.y, error_bar_ends))
+        // A logarithmic axis ignores the end of a bar that reaches 0, and must still include its point.
+        let heights = points().flat_map(|point| point.error_bar.into_iter().flatten().chain([point.y]));
+        (x, Axis::new(&self.y, heights))
     }
 
     /// Returns the horizontal offset of a series, which keeps dots in one category from overlapping.
@@ -383,4 +384,37 @@ fn fitted(text: &str, width: i32, size: u32, style: FontStyle) -> TextStyle<'sta
 /// Replaces control characters, which XML cannot contain. `plotters` escapes everything else.
 pub fn plain(text: &str) -> String {
     text.replace(char::is_control, " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use plotters::coord::ranged1d::Ranged;
+
+    use crate::{Panel, Point, Scale, Series};
+
+    #[test]
+    fn an_axis_includes_each_point_whatever_its_error_bar() {
+        for scale in [Scale::Linear, Scale::Logarithmic] {
+            for (y, half_width) in [(1.0, 2.3), (0.01, 0.01), (5.0, 0.0), (1e6, 1e7)] {
+                let point = |y: f64, half: f64| Point {
+                    x: 1.0,
+                    y,
+                    error_bar: Some([y - half, y + half]),
+                };
+                let series = Series {
+                    points: vec![point(y, half_width), point(100.0, 1.0)],
+                    ..Series::default()
+                };
+                let panel = Panel {
+                    y: scale.clone(),
+                    series: vec![series],
+                    ..Panel::default()
+                };
+                assert!(
+                    panel.axes().1.range().contains(&y),
+                    "{y} ± {half_width} on {scale:?}"
+                );
+            }
+        }
+    }
 }

@@ -9,6 +9,7 @@ import sys
 import threading
 import warnings
 from collections.abc import MutableMapping
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
@@ -25,6 +26,13 @@ REAL_CONNECTION = (
     "services with fakes in the test"
 )
 _NO_CONTEXT = "it uses a client in a greenlet or an empty `contextvars.Context`. Use a thread, or `copy_context()`"
+
+_SUBTESTS = [
+    ("unittest", "TestCase", "subTest"),
+    ("_pytest.subtests", "Subtests", "test"),
+    ("pytest_subtests.plugin", "SubTests", "test"),
+]
+"""These would swallow a failed assertion, and report it without its seed or, in a worker, not at all."""
 
 _FIXED_ENVIRONMENT = "it starts a process with an environment that cannot be changed. Pass a `dict` as `env`"
 _WORK_FOR_PROCESSES = [
@@ -117,6 +125,9 @@ def install(patches: Patches) -> None:
             patches.attribute(
                 getattr(sys.modules[module], owner), method, lambda run, *_, **__: run.refuse(REAL_CONNECTION)
             )
+    for module, owner, method in _SUBTESTS:
+        if module in sys.modules:
+            patches.attribute(getattr(sys.modules[module], owner), method, lambda *_, **__: nullcontext())
     for kind in (queue.Queue, queue.LifoQueue, queue.PriorityQueue):
         patches.attribute(kind, "_put", _put)
         patches.set(kind, "_get", _taking(kind._get))
