@@ -6,7 +6,7 @@ pub(super) struct Evidence {
     pub disk: Disk,
     pub answers: Answers,
     pub members: OtherMembers,
-    /// Whether deleted keys on an unsafe disk may return without asking the operator, or the operator has agreed.
+    /// Whether deleted keys on this disk may return without asking the operator, or the operator has agreed.
     pub may_revive_keys: bool,
 }
 
