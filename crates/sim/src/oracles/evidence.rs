@@ -52,11 +52,12 @@ use crate::oracles::evidence::stale_disks::{NodesInDoubt, StaleDisks};
 use crate::oracles::evidence::version_drops::VersionDrops;
 use crate::oracles::facts::Forgotten;
 use crate::oracles::repair::handoff::Removal;
-use crate::run::standstill;
 use crate::scenario::file::ScenarioFile;
 use crate::util::lookup::Lookup;
-use crate::workload::Truth;
-use crate::workload::entries;
+use crate::workload::{Truth, entries};
+
+/// The bucket of the requests that probe availability at the end of the faults.
+pub const STANDSTILL_BUCKET: &[u8] = b"standstill";
 
 #[derive(Debug, Default)]
 pub struct Evidence {
@@ -114,7 +115,7 @@ impl Evidence {
 
     /// Returns whether the clients' ground truth covers `key`.
     pub fn is_of_workload(&self, key: &Key) -> bool {
-        !self.is_of_ledger(key) && !standstill::is_probed(key)
+        !self.is_of_ledger(key) && key.bucket() != STANDSTILL_BUCKET
     }
 
     pub fn is_of_ledger(&self, key: &Key) -> bool {

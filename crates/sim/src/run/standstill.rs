@@ -15,6 +15,7 @@ use cartwheel_core::{
 };
 
 use super::Simulator;
+use crate::oracles::evidence::STANDSTILL_BUCKET;
 use crate::oracles::requested_needs;
 use crate::util::index::NodeIndex;
 use crate::util::words::{join, seconds};
@@ -22,7 +23,6 @@ use crate::world::disk::errors::ErrorRate;
 use crate::world::event_queue::Event;
 use crate::world::network::LinkFault;
 
-const BUCKET: &str = "standstill";
 /// The requests through each node: a put and a get for each of three keys.
 const PROBES: u32 = 6;
 const CHECK_INTERVAL_NS: u64 = 10_000_000;
@@ -48,10 +48,6 @@ struct Prober {
     last_error: Option<ClientError>,
 }
 
-pub(crate) fn is_probed(key: &Key) -> bool {
-    key.bucket() == BUCKET.as_bytes()
-}
-
 impl Prober {
     fn is_get(&self) -> bool {
         self.probe % 2 == 1
@@ -59,7 +55,7 @@ impl Prober {
 
     fn request(&self) -> (Key, ClientOp) {
         let name = format!("{}-{}", self.node, self.probe / 2);
-        let key = Key::new(BUCKET.as_bytes(), name.as_bytes());
+        let key = Key::new(STANDSTILL_BUCKET, name.as_bytes());
         let op = if self.is_get() {
             ClientOp::Get(ReadOptions::default())
         } else {

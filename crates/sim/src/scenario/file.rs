@@ -129,6 +129,20 @@ impl ScenarioFile {
         Self { origin: None, ..self }
     }
 
+    /// Returns whether every bucket keeps concurrent versions throughout the run.
+    pub(crate) fn keeps_siblings(&self) -> bool {
+        let keeps_one_value = |fault: &Fault| match fault.kind {
+            FaultKind::SetProps {
+                allow_mult,
+                last_write_wins,
+                ..
+            } => allow_mult == Some(false) || last_write_wins == Some(true),
+            FaultKind::SetType { write_once, .. } => write_once == Some(true),
+            _ => false,
+        };
+        self.policy() == Policy::KeepSiblings && !self.all_faults().any(keeps_one_value)
+    }
+
     /// Returns what buckets without properties do with concurrent versions.
     pub(crate) fn policy(&self) -> Policy {
         if self.cluster.last_write_wins {

@@ -21,7 +21,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::scenario::faults::FaultKind;
 use crate::scenario::file::ScenarioFile;
-use crate::world::nemesis::Premise;
 
 pub use self::increments::weight;
 
@@ -60,7 +59,7 @@ pub fn keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
         return Vec::new();
     }
 
-    let keeps_siblings = !scenario.exceeds(Premise::Siblings);
+    let keeps_siblings = scenario.keeps_siblings();
     let bucket_type = scenario.all_faults().find_map(|fault| match &fault.kind {
         FaultKind::SetType { name, .. } => Some(name.as_bytes()),
         _ => None,

@@ -1,7 +1,5 @@
 //! The premises of the guarantees, and what a scenario gives up if it goes beyond one.
 
-use cartwheel_core::version::Policy;
-
 use crate::scenario::faults::{Fault, FaultKind, Trait};
 use crate::scenario::file::ScenarioFile;
 
@@ -48,9 +46,7 @@ impl ScenarioFile {
     pub(crate) fn exceeds(&self, premise: Premise) -> bool {
         match premise {
             Premise::Budget => !self.is_within_budget(),
-            Premise::Siblings => {
-                self.policy() != Policy::KeepSiblings || self.all_faults().any(keeps_one_value)
-            }
+            Premise::Siblings => !self.keeps_siblings(),
             Premise::NoRollback => self.all_faults().any(undoes_writes),
             Premise::WholeHistories => {
                 self.cluster.past_entries_max < PAST_ENTRIES_MIN
@@ -70,18 +66,6 @@ impl ScenarioFile {
         self.expect.lost_writes_max = may_lose_writes.then_some(UNLIMITED_LOSSES);
         // Faults can fail every request of a short run. Each failure is still judged.
         self.expect.all_may_fail = self.has_faults().then_some(true);
-    }
-}
-
-fn keeps_one_value(fault: &Fault) -> bool {
-    match fault.kind {
-        FaultKind::SetProps {
-            allow_mult,
-            last_write_wins,
-            ..
-        } => allow_mult == Some(false) || last_write_wins == Some(true),
-        FaultKind::SetType { write_once, .. } => write_once == Some(true),
-        _ => false,
     }
 }
 
