@@ -104,7 +104,7 @@ impl Shop {
     pub fn add_stored(&self, cart: &str, writes: &BTreeSet<WriteId>) {
         // A disk has no `ETag`, so each version counts as one that no client has read.
         self.record(cart, |key| {
-            key.stored = Some(writes.iter().map(|write| (*write, 0)).collect())
+            key.stored = Some(writes.iter().map(|write| (*write, 0)).collect());
         });
     }
 

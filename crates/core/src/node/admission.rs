@@ -99,7 +99,8 @@ impl Machines {
     /// Returns whether this node has memory for the put, and a store that keeps up. A retry of a put that it
     /// knows needs neither, unless the store hangs and an attempt number makes the retry safe elsewhere.
     pub(super) fn may_coordinate(&self, cx: &Cx, put: &PutRequest) -> bool {
-        let keeps_up = !cx.storage_is_stalled() && cx.admits_update(&put.key, Work::New);
+        let must_stay = || put.needs_complete_home() && !put.has_other_coordinator(cx);
+        let keeps_up = (!cx.storage_is_stalled() || must_stay()) && cx.admits_update(&put.key, Work::New);
         let may_move = cx.storage_is_stalled() && put.write.attempt() > 0;
         (cx.storage_has_room_for_values() && keeps_up) || (self.puts.knows(put) && !may_move)
     }

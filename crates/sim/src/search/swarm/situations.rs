@@ -28,6 +28,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
         draw_unreachable_homes,
         draw_clock_leaps,
         draw_lingering_puts,
+        draw_short_cut,
     ];
     let Some(situation) = situations.get(stream.index(80)) else {
         return;
@@ -307,4 +308,24 @@ fn draw_lingering_puts(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario
         .fault
         .push(Fault::lasting(Span::from_ms(200), Span::from_ms(1_800), kind));
+}
+
+/// A home that every get needs is cut off for less than the timeout. All gets must wait for it, and succeed.
+fn draw_short_cut(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.workload = WorkloadSpec {
+        retries: 0,
+        preload: Some(20),
+        ..registers(20, 40.0, 10)
+    };
+    let cluster = &mut scenario.cluster;
+    cluster.nodes = 3;
+    cluster.r = QuorumSpec(Quorum::All);
+    cluster.hint_interval = Span::from_ms(100);
+    cluster.request_timeout = Span::from_ms(3_000);
+
+    scenario
+        .fault
+        .push(cut(vec![stream.between(1, 3) as u32], 200, 1_100));
+    scenario.expect.availability_min = tenths(10);
+    scenario.duration = Span::from_ms(2_000);
 }

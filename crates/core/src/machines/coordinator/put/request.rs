@@ -92,6 +92,20 @@ impl PutRequest {
         self.is_conditional() && self.needs.has_majority()
     }
 
+    /// Returns whether another node could take over. A put that needs a home, and has only this one, would have to wait
+    /// for this store anywhere.
+    pub fn has_other_coordinator(&self, cx: &Cx) -> bool {
+        let list = cx.preference_list(&self.key, self.needs.n);
+        let candidates = if self.needs.homes_min() > 0 {
+            list.homes()
+        } else {
+            list.nodes()
+        };
+        candidates
+            .iter()
+            .any(|node| *node != cx.me() && !cx.env.is_unavailable(*node))
+    }
+
     /// Returns the error for a conditional put that too few homes can vouch for.
     pub fn too_few_homes(&self) -> ClientError {
         ClientError::QuorumUnmet {

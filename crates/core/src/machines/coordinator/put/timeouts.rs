@@ -310,18 +310,8 @@ impl Put {
     }
 
     fn needs_other_coordinator(&self, cx: &Cx) -> bool {
-        let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
-        if self.request.is_last_resort || !(cx.storage_is_stalled() || self.is_urgent(cx)) {
-            return false;
-        }
-
-        let list = cx.preference_list(&self.request.key, self.request.needs.n);
-        // A put that needs a home, and has only this one, would have to wait for this store anywhere.
-        let candidates = if self.request.needs.homes_min() > 0 {
-            list.homes()
-        } else {
-            list.nodes()
-        };
-        candidates.iter().any(is_available)
+        !self.request.is_last_resort
+            && (cx.storage_is_stalled() || self.is_urgent(cx))
+            && self.request.has_other_coordinator(cx)
     }
 }
