@@ -74,7 +74,7 @@ sim seed="42":
 swarm seeds="0..100" *options:
     cargo run --profile quick --bin cartwheel-lab -- fuzz --seeds {{seeds}} {{options}}
 
-# Fuzz the scenarios whose runs your change alters. `just aim main` compares with a branch.
+# Fuzz the scenarios that execute the lines you have changed. `just aim main` compares with a branch.
 [group("simulate")]
 aim *options:
     ci/sim/aim.py {{options}}

@@ -46,12 +46,14 @@ impl Lineage<'_> {
             if survives || !is_acked(checker, write) {
                 continue;
             }
+
             let acked_ns = write.acked_ns().unwrap_or_default();
             let mut what = format!("{}, acknowledged at {}", self.name(write), seconds(acked_ns));
             if !write.acked_by.is_empty() {
                 what += " by ";
                 what += &Vec::from_iter(write.acked_by.iter().map(|node| format!("n{node}"))).join("+");
             }
+
             let held = writes.iter().zip(is_held).filter(|(_, is_held)| **is_held);
             checker.judgement.stored.lost.push(LostWrite {
                 write: write.id,

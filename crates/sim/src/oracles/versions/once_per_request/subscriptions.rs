@@ -161,10 +161,12 @@ impl Subscriber for OncePerRequestOracle {
         self.dots.retain(|request, _| !is_old(*request));
         self.numbered
             .retain(|request, _| !is_old(*request) || snapshot.truth.of_request(*request).is_some());
+
         self.last_attempts.retain(|(request, _), _| !is_old(*request));
         self.submitted_ns.retain(|(request, ..), _| !is_old(*request));
         self.by_clients.retain(|(request, _), ()| !is_old(*request));
         self.times_asked.retain(|(request, _), _| !is_old(*request));
+
         self.duplicated
             .retain(|request| evidence.repeats.is_applied_twice(*request));
     }
